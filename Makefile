@@ -114,8 +114,8 @@ help:
 	@echo '  make harness         run the simulator with your own clients and invariant; start from Simulation/Example'
 	@echo '  make lab             run a failover experiment (EXPERIMENT=Lab/Experiments/figure16.txt, FLAGS="--trials 50")'
 	@echo 'Benchmarks:'
-	@echo '  make bench           compare throughput and latency with etcd (BENCH="-r 1 -s 0.2 -k 0" for a quick run);'
-	@echo '                       PEER=BINARY names the etcd; as root and without BENCH, also runs bench-kubernetes'
+	@echo '  make bench           run all comparisons with etcd (BENCH="-p node -r 1 -s 0.2" for a quick run);'
+	@echo '                       PEER=BINARY names the etcd; KUBE_BIN=DIR adds an API server; BENCH=--help lists the parts'
 	@echo '  make bench-cluster   compare throughput and latency with three members and TLS'
 	@echo '  make bench-kubernetes compare bytes, CPU and memory with etcd on Kubernetes-sized objects (needs root);'
 	@echo '                       KUBE_BIN=DIR adds a real API server; KUBE_BENCH=--help lists the options'
@@ -331,14 +331,8 @@ lab:
 # The benchmarks build Martlet unless MARTLET names a binary, and install etcd 3.5 unless PEER names one.
 SERVERS = $(if $(PEER),-e '$(PEER)') $(if $(filter command line,$(origin MARTLET)),-m '$(MARTLET)')
 
-# BENCH selects or shortens the workloads of run.sh, so such a run includes the Kubernetes ones only on request.
 bench: setup
-	Benchmarks/run.sh $(SERVERS) $(BENCH)
-	@if [ -n '$(if $(KUBE_BENCH)$(KUBE_BIN),,$(if $(BENCH),skip))' ]; then \
-	    echo 'Skipping the Kubernetes workloads, because BENCH is set: run `make bench-kubernetes`.'; \
-	elif [ "$$(id -u)" != 0 ]; then \
-	    echo 'Skipping the Kubernetes workloads, which need root.'; \
-	else $(MAKE) --no-print-directory bench-kubernetes; fi
+	Benchmarks/suite.py $(SERVERS) $(if $(KUBE_BIN),--kube-bin '$(KUBE_BIN)') $(BENCH)
 
 bench-cluster: setup
 	Benchmarks/run.sh -c 3ntls-split $(SERVERS) $(BENCH)

@@ -12,7 +12,11 @@ Of each line: ops, seconds, ops_s, p50_ms, p99_ms, errors; server_cpu_s (utime+s
 pids and their children), server_cpu_us_per_op, client_cpu_s, other_cpu_s (all else on the machine:
 interference), softirq_s, idle_pct and iowait_pct of the whole machine, rss_peak_mb (VmHWM, reset
 before each workload, summed over the pids; rss_peak_mb_each), disk_write_mb (storage writes of the
-server pids), data_mb (allocated size of the data directories, summed).
+server pids), data_mb (allocated size of the data directories, summed), switches_per_op (context
+switches of the servers' threads). The first workload that fails ends the run with status 1.
+
+A workload of one client connects to a follower, or to the leader if its name ends in -leader (those
+are skipped on a single node). --scale leaves these workloads at least 2,000 operations.
 
 If PEER_LOCK names a file, each workload (--lock pass: each whole repeat) runs under a flock on it.
 PEER_NICE (e.g. -15, as root) gives the load client that scheduler weight and a session of its own,
@@ -38,9 +42,11 @@ PRE_V2 = [LOADGEN, "v2-set", "--prefix=v2/", "--keys=1", "--total=1"]
 WORKLOADS = [
     ("idle",            None,    0,    0,  10, [], []),
     ("put-seq",         BENCH,   1,    1,   2000, PUT + ["--sequential-keys"], []),
+    ("put-seq-leader",  BENCH,   1,    1,   2000, PUT + ["--sequential-keys"], []),
     ("put-c100",        BENCH,  10,  100,  60000, PUT, []),
     ("put-c1000",       BENCH, 100, 1000, 100000, PUT, []),
     ("range-lin-1",     BENCH,   1,    1,  10000, ["range", "one/000000", "--consistency=l", "--total=N"], [PRE_KEY]),
+    ("range-lin-leader", BENCH,  1,    1,  10000, ["range", "one/000000", "--consistency=l", "--total=N"], [PRE_KEY]),
     ("range-lin",       BENCH,  10,  100, 100000, ["range", "one/000000", "--consistency=l", "--total=N"], [PRE_KEY]),
     ("range-ser",       BENCH,  10,  100, 100000, ["range", "one/000000", "--consistency=s", "--total=N"], [PRE_KEY]),
     ("range-page1000",  BENCH,  10,   10,   4000, ["range", "page/", "page0", "--consistency=l", "--total=N"], [PRE_PAGE]),
@@ -106,6 +112,28 @@ def field(path, name):
             if line.startswith(name + ":"):
                 return int(line.split()[1])
     return 0
+
+
+def switches_of(pids):
+    """Context switches by thread. Those of a thread that has exited are lost."""
+    counts = {}
+    for p in pids:
+        for thread in os.listdir("/proc/%d/task" % p):
+            status = "/proc/%d/task/%s/status" % (p, thread)
+            try:
+                counts[thread] = field(status, "voluntary_ctxt_switches") + field(status, "nonvoluntary_ctxt_switches")
+            except OSError:
+                pass
+    return counts
+
+
+def leader_of(endpoints, tls):
+    out = subprocess.check_output([os.path.join(PREFIX, "bin", "etcdctl"), "--endpoints=" + endpoints] + tls
+                                  + ["endpoint", "status", "-w", "json"])
+    for member in json.loads(out):
+        if member["Status"].get("leader") == member["Status"]["header"]["member_id"]:
+            return member["Endpoint"]
+    sys.exit("none of %s is the leader" % endpoints)
 
 
 def hwm_reset(pids):
@@ -197,9 +225,9 @@ def main():
             tls.append("--%s=%s" % (f, getattr(a, f)))
     lock = os.environ.get("PEER_LOCK")
 
-    def command(tool, conns, clients, args, n):
+    def command(endpoints, tool, conns, clients, args, n):
         args = [x.replace("=N", "=%d" % n) if x == "--total=N" else x for x in args]
-        common = ["--endpoints=" + a.endpoints, "--conns=%d" % conns, "--clients=%d" % clients] + tls
+        common = ["--endpoints=" + endpoints, "--conns=%d" % conns, "--clients=%d" % clients] + tls
         return [tool, args[0]] + common + (["--precise"] if tool == BENCH else []) + args[1:]
 
     prepared = set()
@@ -208,9 +236,9 @@ def main():
         if whole:
             fcntl.flock(whole, fcntl.LOCK_EX)
         for name, tool, conns, clients, ops, args, prep in WORKLOADS:
-            if (only and name not in only) or name in skip:
+            if (only and name not in only) or name in skip or (name.endswith("-leader") and "," not in a.endpoints):
                 continue
-            n = ops if tool is None else max(1, int(ops * a.scale))
+            n = ops if tool is None else max(2000 if clients == 1 else 1, int(ops * a.scale))
             lf = open(lock, "a") if lock and a.lock == "workload" else None
             if lf:
                 fcntl.flock(lf, fcntl.LOCK_EX)
@@ -219,9 +247,14 @@ def main():
                     if tuple(p) not in prepared:
                         subprocess.run(p + ["--endpoints=" + a.endpoints] + tls, check=True, stdout=subprocess.DEVNULL)
                         prepared.add(tuple(p))
+                endpoints, leader = a.endpoints, None
+                if clients == 1 and "," in a.endpoints:
+                    leader = leader_of(a.endpoints, tls)
+                    endpoints = next(e for e in a.endpoints.split(",") if (e == leader) == name.endswith("-leader"))
                 time.sleep(0.3)
                 tree = descendants(pids)
                 hwm_reset(tree)
+                s0 = switches_of(tree)
                 cli0 = resource.getrusage(resource.RUSAGE_CHILDREN)
                 c0, d0, m0, t0 = cpu_of(tree), disk_bytes(tree), machine(), time.monotonic()
                 rec = {"label": a.label, "workload": name, "rep": rep, "conns": conns, "clients": clients}
@@ -230,7 +263,7 @@ def main():
                     time.sleep(n)
                     r = {"ops": 0, "seconds": n, "errors": 0}
                 else:
-                    cmd = command(tool, conns, clients, args, n)
+                    cmd = command(endpoints, tool, conns, clients, args, n)
                     p = subprocess.Popen(cmd, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, preexec_fn=weigh)
                     try:
                         out, err = p.communicate(timeout=a.timeout)
@@ -242,6 +275,9 @@ def main():
                         r["failed"] = "exit %d: %s" % (p.returncode, err.strip()[-300:])
                 c1, d1, m1, t1 = cpu_of(tree), disk_bytes(tree), machine(), time.monotonic()
                 cli1 = resource.getrusage(resource.RUSAGE_CHILDREN)
+                switches = sum(count - s0.get(thread, 0) for thread, count in switches_of(tree).items())
+                if leader and "failed" not in r and leader != leader_of(a.endpoints, tls):
+                    r["failed"] = "the leader changed"
             finally:
                 if lf:
                     lf.close()
@@ -249,6 +285,8 @@ def main():
                 r = {**parse_benchmark(out), **r}
             elif tool == LOADGEN and "failed" not in r:
                 r = json.loads(out.strip().splitlines()[-1])
+            if r.get("failed") or r.get("errors") or r.get("missing_events") or (tool and not r.get("ops")):
+                sys.exit("%s: %s failed: %s" % (a.label, name, json.dumps(r)))
             if r.get("ops") and r.get("seconds"):
                 r["ops_s"] = r["ops"] / r["seconds"]
             rec.update(r)
@@ -258,6 +296,7 @@ def main():
             rec["server_cpu_s"] = scpu
             if r.get("ops"):
                 rec["server_cpu_us_per_op"] = scpu / r["ops"] * 1e6
+                rec["switches_per_op"] = switches / r["ops"]
                 if r.get("puts"):
                     rec["server_cpu_us_per_put"] = scpu / r["puts"] * 1e6
             rec["client_cpu_s"] = ccpu

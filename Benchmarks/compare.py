@@ -4,7 +4,8 @@
 Every ratio is Martlet's figure divided by etcd's; the last column says whether the target holds
 (targets are of one node). CPU and memory are summed over the nodes.
 Medians of the repeats; repeats that something else on the machine disturbed are left out when
-there are cleaner ones (summary.py). Labels must be etcd... and martlet....
+there are cleaner ones (summary.py). Labels must be etcd... and martlet...; any other server gets a
+further table, in which it takes the place of etcd.
 Standard library only. Exit status 1 if a workload failed or had errors.
 """
 import json
@@ -44,10 +45,7 @@ def verdict(value, limit):
 
 
 def side(label):
-    name = label.split("/")[0].split("-")[0]
-    if name not in ("etcd", "martlet"):
-        sys.exit("compare: label %r is neither etcd's nor martlet's" % label)
-    return name
+    return label.split("/")[0].split("-")[0]
 
 
 def medians(rows):
@@ -65,13 +63,13 @@ def medians(rows):
     return table, failures
 
 
-def print_workloads(table, targets):
+def print_workloads(table, targets, peer):
     head = "%-16s" % "workload"
     for name, _, _ in COLUMNS:
-        head += " | %9s %9s %5s" % (name + " etcd", "martlet", "ratio")
+        head += " | %9s %9s %5s" % (name + " " + peer[:4], "martlet", "ratio")
     print(head + " | target")
     for workload, sides in table.items():
-        etcd, martlet = sides.get("etcd", {}), sides.get("martlet", {})
+        etcd, martlet = sides.get(peer, {}), sides.get("martlet", {})
         line = "%-16s" % workload
         ratios = {}
         for name, key, decimals in COLUMNS:
@@ -91,9 +89,13 @@ def print_big(path):
         for line in lines:
             record = json.loads(line)
             runs[side(record["label"])] = record
-    if set(runs) != {"etcd", "martlet"}:
+    if not set(runs) >= {"etcd", "martlet"}:
         print("\nbig data: only %s finished" % (", ".join(runs) or "nothing"))
         return 1
+    return sum(print_big_table(runs, peer) for peer in runs if peer != "martlet")
+
+
+def print_big_table(runs, peer):
     rows = [
         ("load, puts/s", lambda r: r["load_puts_s"]),
         ("load, CPU us/put", lambda r: r["load_server_cpu_us_per_put"]),
@@ -109,11 +111,11 @@ def print_big(path):
     ]
     keys, size = runs["martlet"]["keys"], runs["martlet"]["val_size"]
     print("\n%-20s %10s %10s %6s   %d keys of %d bytes" % (
-        "big data", "etcd", "martlet", "ratio", keys, size))
+        "big data", peer, "martlet", "ratio", keys, size))
     for name, get in rows:
-        theirs, ours = get(runs["etcd"]), get(runs["martlet"])
+        theirs, ours = get(runs[peer]), get(runs["martlet"])
         told = ""
-        if name in BIG_TARGETS:
+        if name in BIG_TARGETS and peer == "etcd":
             told = verdict(ratio(ours, theirs), BIG_TARGETS[name])
         elif name.startswith("restart"):
             told = ("pass" if ours < RESTART_SECONDS else "MISS") + " (target < %g s)" % RESTART_SECONDS
@@ -132,7 +134,10 @@ def main():
     rows = summary.load(sys.argv[1:2])
     table, failures = medians(rows)
     shapes = {label.partition("/")[2] for label, _ in rows}
-    print_workloads(table, TARGETS if shapes == {"1n"} else {})
+    for peer in dict.fromkeys(side(label) for label, _ in rows):
+        if peer != "martlet":
+            print("\n%s: martlet beside %s" % (", ".join(sorted(shapes)), peer))
+            print_workloads(table, TARGETS if shapes == {"1n"} and peer == "etcd" else {}, peer)
     if len(sys.argv) == 3 and os.path.exists(sys.argv[2]):
         failures += print_big(sys.argv[2])
     if failures:

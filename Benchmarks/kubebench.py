@@ -5,6 +5,7 @@ Belongs here: workload sizes, table rows and ratios. Never here: generating load
   A  3 members, 20,000 objects of 16 kB: load, update, watch, get, list
   B  1 member, 500,000 values of 475 bytes: load, update, compact, delete
   C  3 members with TLS under a real kube-apiserver, 200 nodes, 8 minutes; needs --kube-bin
+  D  3 members, 15,000 new objects of 21 kB, beside a client that sends small puts
 
 Needs root. Each run uses a new cluster, and the servers take turns. Compare results only within one invocation.
 The exit status is 1 if a run or a request failed. The environment variable SERVER_FLAGS adds flags to all servers.
@@ -12,6 +13,7 @@ The exit status is 1 if a run or a request failed. The environment variable SERV
 
 import argparse
 import json
+import math
 import os
 import shutil
 import signal
@@ -48,6 +50,18 @@ def leader(line: Line) -> Line:
     return member
 
 
+def transaction_ms(line: Line) -> float:
+    """The mean latency of successful write transactions; NaN if the server lacks the metric, as etcd 3.5.16 does."""
+    def total(series: str) -> float:
+        name = f'etcd_server_request_duration_seconds_{series}{{success="true",type="Txn"}}'
+        return float(sum(member["metrics"].get(name, 0) for member in line["members"]))
+    return total("sum") / total("count") * 1000 if total("count") else math.nan
+
+
+PEER_BYTES = Row("bytes between members", "load", "MB", lambda line: line["traffic"]["peer_bytes"] / 1e6)
+CPU = Row("CPU, all members", "load", "s", lambda line: sum(m["cpu_s"] for m in line["members"]))
+TRANSACTION = Row("mean latency of a transaction in the store", "load", "ms", transaction_ms)
+SMALL_PUT = field("maximum latency of a concurrent small put", "load", "ms", "bystander_ms")
 ROWS = {
     "A": [
         field("bytes to disk per update, all members", "update", "kB", "disk_bytes", 1e3),
@@ -68,11 +82,17 @@ ROWS = {
     ],
     "C": [
         Row("resident memory of the leader", "load", "MB", lambda line: leader(line)["rss_steady"] / 1e6),
-        Row("bytes between members", "load", "MB", lambda line: line["traffic"]["peer_bytes"] / 1e6),
-        Row("CPU, all members", "load", "s", lambda line: sum(m["cpu_s"] for m in line["members"])),
+        PEER_BYTES,
+        CPU,
+        TRANSACTION,
         Row("bytes to disk, all members", "load", "MB",
             lambda line: sum(m.get("device_bytes", 0) for m in line["members"]) / 1e6),
         Row("database of the leader", "load", "MB", lambda line: leader(line)["db_bytes"] / 1e6),
+    ],
+    "D": [
+        SMALL_PUT,
+        field("time to write all objects", "load", "s", "seconds"),
+        field("CPU per new object", "load", "us", "cpu_us"),
     ],
 }
 
@@ -83,22 +103,23 @@ class Workload(NamedTuple):
     arguments: str
 
 
-def workloads(scale: float, kind: str) -> dict[str, Workload]:
+def workloads(scale: float, kind: str, duration: int | None) -> dict[str, Workload]:
     def scaled(count: int, minimum: int = 1) -> int:
         return max(minimum, round(count * scale))
 
     def shapes(members: int, keys: int, size: int, ops: int, phases: str) -> Workload:
         return Workload(
             f"{members} member{'s' * (members > 1)}, {keys:,} {'random values' if kind == 'random' else 'objects'}"
-            f" of {size:,} bytes, {ops:,} updates",
+            f" of {size:,} bytes" + (f", {ops:,} updates" if ops else ""),
             f"{members} -keys {keys} -size {size} -ops {ops} -kind {kind} {phases}")
 
-    nodes, seconds = scaled(200, 3), scaled(480, 3)
+    nodes, seconds = scaled(200, 3), duration or scaled(480, 3)
     return {
         "A": shapes(3, scaled(20_000), 16384, scaled(50_000), "load update watch get list"),
         "B": shapes(1, scaled(500_000), 475, scaled(200_000), "load update compact delete"),
         "C": Workload(f"kube-apiserver, {nodes:,} nodes, {seconds:,} s",
                       f"--idle 0 --nodes {nodes} --resident {scaled(500)} --load {seconds}"),
+        "D": shapes(3, scaled(15_000), 21_000, 0, "load"),
     }
 
 
@@ -139,13 +160,19 @@ def run_kubeload(workload: Workload, binary: Path, kube_bin: Path, out: Path) ->
 
 
 def number(value: float) -> str:
+    if math.isnan(value):
+        return "n/a"
     return f"{value:,.0f}" if value >= 99.95 else f"{value:.3g}"
 
 
+def ratio(value: float | None, base: float | None) -> str:
+    return "-" if value is None or not base or math.isnan(value / base) else f"{value / base:.2f}"
+
+
 def median(row: Row, lines: list[Line]) -> float | None:
-    """The median over one server's runs; None if the phase failed in any of them, or never ran."""
+    """The median over one server's runs; None if any of them failed, or if the phase never ran."""
     own = [line for line in lines if line["phase"] == row.phase]
-    if not own or any("error" in line for line in own):
+    if not own or problems(lines):
         return None
     return statistics.median(row.value(line) for line in own)
 
@@ -167,7 +194,7 @@ def table(lines: list[Line]) -> str:
             for index, value in enumerate(values):
                 cells.append("failed" if value is None else f"{number(value)} {row.unit}")
                 if index:
-                    cells.append(f"{value / values[0]:.2f}" if value is not None and values[0] else "-")
+                    cells.append(ratio(value, values[0]))
             rows.append(cells)
     versions = {line["label"]: line["version"] for line in lines}
     notes = [f"- {name}: {version}" for name, version in versions.items()] + problems(lines)
@@ -180,19 +207,20 @@ def parse_arguments() -> argparse.Namespace:
     add("servers", nargs="*", metavar="NAME=BIN", help="further servers to measure")
     add("-e", "--peer", metavar="BIN", help="the etcd to compare with (default: etcd 3.5, installed by setup.sh)")
     add("-m", "--martlet", metavar="BIN", help="the Martlet binary (default: build it); 'none' leaves it out")
-    add("-w", "--workloads", default="A,B,C", metavar="A,B", help="workloads to run (default: all)")
+    add("-w", "--workloads", default="A,B,C,D", metavar="A,B", help="workloads to run (default: all)")
     add("-s", "--scale", type=float, default=1, help="multiplies keys and operations, and C's nodes, pods and duration")
     add("-r", "--repeats", type=int, default=1, help="runs per server and workload; the table shows medians")
     add("-d", "--out", type=Path, metavar="DIR", help="new directory for results (default: under .build/bench)")
-    add("--kind", choices=("object", "random"), default="object", help="values of A and B; random is incompressible")
+    add("--seconds", type=int, help="duration of C's load (default: 480, multiplied by --scale)")
+    add("--kind", choices=("object", "random"), default="object", help="values, except in C; random is incompressible")
     add("--kube-bin", type=Path, metavar="DIR", help="directory with kube-apiserver; without it, C is skipped")
     add("--table", type=Path, metavar="FILE", help="run nothing; print the table of an earlier results.jsonl")
     args = parser.parse_intermixed_args()
     args.workloads = list(dict.fromkeys(args.workloads.upper().split(",")))
     if not set(args.workloads) <= set(ROWS):
-        parser.error("the workloads are A, B and C")
-    if not 0 < args.scale < float("inf") or args.repeats < 1:
-        parser.error("--scale and --repeats must be positive")
+        parser.error("the workloads are A, B, C and D")
+    if not 0 < args.scale < float("inf") or args.repeats < 1 or (args.seconds is not None and args.seconds < 1):
+        parser.error("--scale, --repeats and --seconds must be positive")
     return args
 
 
@@ -241,7 +269,7 @@ def main() -> int:
         print(table([json.loads(line) for line in args.table.read_text().splitlines()]))
         return 0
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    servers, sized = prepare(args), workloads(args.scale, args.kind)
+    servers, sized = prepare(args), workloads(args.scale, args.kind, args.seconds)
     versions = {name: execute([binary, "--version"])[1].partition("\n")[0] for name, binary in servers.items()}
     out = args.out or BUILD / "bench" / time.strftime("kubernetes-%Y%m%d-%H%M%S")
     out.mkdir(parents=True)

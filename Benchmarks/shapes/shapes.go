@@ -262,7 +262,7 @@ func run(cs []*clientv3.Client, phase string) (n int, times []float64, err error
 }
 
 // bystander puts a small key 20 times a second until it is stopped, and reports the maximum latency in ms.
-func bystander(c *clientv3.Client, stop chan bool, longest chan float64) {
+func bystander(c *clientv3.Client, stop chan bool, longest chan float64, failure *error) {
 	most := 0.0
 	for {
 		select {
@@ -271,7 +271,9 @@ func bystander(c *clientv3.Client, stop chan bool, longest chan float64) {
 			return
 		case <-time.After(50 * time.Millisecond):
 			t := time.Now()
-			c.Put(bg, "/registry/leases/bystander", "renewed")
+			if _, err := c.Put(bg, "/registry/leases/bystander", "renewed"); err != nil {
+				*failure = fmt.Errorf("small put: %w", err)
+			}
 			most = max(most, time.Since(t).Seconds()*1000)
 		}
 	}
@@ -288,12 +290,16 @@ func main() {
 	round := func(v float64) float64 { return float64(int64(v*10+0.5)) / 10 }
 	for _, phase := range flag.Args() {
 		stop, longest := make(chan bool), make(chan float64)
-		go bystander(cs[len(cs)-1], stop, longest)
+		var bystanderErr error
+		go bystander(cs[len(cs)-1], stop, longest, &bystanderErr)
 		before, begin := measure(), time.Now()
 		n, times, err := run(cs[:len(cs)-1], phase)
 		seconds := time.Since(begin).Seconds()
 		close(stop)
 		wait := <-longest
+		if err == nil {
+			err = bystanderErr
+		}
 		if strings.Contains("load update watch compact", phase) {
 			settle()
 		}
