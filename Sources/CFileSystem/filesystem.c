@@ -25,6 +25,10 @@ long file_read_cached(int descriptor, void *buffer, unsigned long bytes, long lo
   return preadv2(descriptor, &part, 1, offset, RWF_NOWAIT);
 }
 
+int file_write_back(int descriptor) {
+  return sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+}
+
 int file_exchange(const char *one, const char *other) {
   const unsigned exchange = 1 << 1;  // RENAME_EXCHANGE
   return (int)syscall(SYS_renameat2, AT_FDCWD, one, AT_FDCWD, other, exchange);

@@ -1,4 +1,4 @@
-// filesystem.h: statfs(2), fallocate(2), preadv2(2) and renameat2(2) as functions that Swift can call.
+// filesystem.h: Linux's file system calls that Swift cannot import.
 // Belongs here: declarations without system types. Never here: when they are called (PosixDisk.swift).
 #pragma once
 
@@ -10,6 +10,9 @@ int file_allocate(int descriptor, long long bytes);
 
 /// Reads from the system's cache only; -1 with errno, which is EAGAIN if the bytes are not there.
 long file_read_cached(int descriptor, void *buffer, unsigned long bytes, long long offset);
+
+/// Writes a file's dirty pages to the device and waits for them, without flushing its cache; -1 with errno.
+int file_write_back(int descriptor);
 
 /// Swaps two names in one step; -1 with errno.
 int file_exchange(const char *one, const char *other);

@@ -128,6 +128,8 @@ private final class TimedFile: DiskFile {
 
     func dropCache() { file.dropCache() }
 
+    func writeBack() throws(DiskError) { try file.writeBack() }
+
     func sync() throws(DiskError) {
         let start = clock()
         try file.sync()

@@ -61,6 +61,11 @@ public protocol DiskFile: AnyObject, Sendable {
     func allocate(_ size: UInt64) throws(DiskError) -> Bool
     /// Advises the OS to evict the file from its page cache; does not affect contents or durability.
     func dropCache()
+    /// Waits until the device has taken the written bytes, which are not durable yet; an error counts as one of `sync`.
+    ///
+    /// Bulk writers call this often, so that the WAL's syncs never queue behind much of their data.
+    func writeBack() throws(DiskError)
+
     /// Makes the contents durable (fdatasync); never retry after an error, which leaves the contents on disk unknown.
     func sync() throws(DiskError)
 }
@@ -84,6 +89,9 @@ extension DiskFile {
 
     /// Does nothing; the default for disks without a page cache.
     public func dropCache() {}
+
+    /// Does nothing; the default for disks without a page cache.
+    public func writeBack() throws(DiskError) {}
 }
 
 /// Held while a data directory is in use; unlocked when the last reference is released.

@@ -256,6 +256,13 @@ private final class PosixFile: DiskFile {
         posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
     }
 
+    func writeBack() throws(DiskError) {
+        guard !skipsSync, file_write_back(descriptor) != 0 else { return }
+        // A sandbox may lack or forbid the call. No other error may be ignored: the next sync would not repeat it.
+        guard errno != ENOSYS, errno != EPERM else { return }
+        throw DiskError(errno, path: path, operation: "sync_file_range")
+    }
+
     func sync() throws(DiskError) {
         guard !skipsSync else { return }
         // Not even EINTR is retried: the file's state after a failed fdatasync is unknown.

@@ -120,13 +120,13 @@ public final class Checkpoint {
         phase = .pages(next: position)
         unsyncedPages += position - next
         let isLast = position == pages.count
-        guard isLast || unsyncedPages >= pagesPerSync else { return }
+        let isSyncDue = isLast || unsyncedPages >= pagesPerSync
         do {
-            try store.files.sync()
+            try isSyncDue ? store.files.sync() : store.files.writeBack()
         } catch {
             throw store.failCheckpoint(.disk(error))
         }
-        unsyncedPages = 0
+        if isSyncDue { unsyncedPages = 0 }
         if isLast { phase = .side(next: 0) }
     }
 

@@ -45,6 +45,8 @@ struct PageFiles {
         try database.write(bytes, at: Self.offset(of: page))
     }
 
+    func writeBack() throws(DiskError) { try database.writeBack() }
+
     func sync() throws(DiskError) { try database.sync() }
 
     func truncate(to pageCount: UInt32) throws(DiskError) {
