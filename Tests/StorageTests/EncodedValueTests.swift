@@ -96,9 +96,9 @@ import Testing
             let lengths = try store.range(from: [0], to: .unbounded, at: revision, values: .length)
             #expect(lengths.map(\.valueCount) == [value.count])
         }
-        let sizes = ChangeSizes(reader: store.reader)
-        #expect(try sizes.next() && sizes.valueBytes == 5000)
-        sizes.close()
+        var size = 0
+        _ = try HistoryScan(reader: store.reader).nextSize { size = $2 }
+        #expect(size == 5000)
         let sql = StoredValueSQL(connection: store.connection)
         let row = store.connection.statement(
             "SELECT \(StoredValueSQL.value("val")), \(StoredValueSQL.size("val")) FROM log")

@@ -84,6 +84,46 @@ import Testing
         try check(try rig.store.openPlainSnapshot(), has: try store.reader.history())
     }
 
+    @Test("an export's scan of the pages finds what SQL finds", arguments: [0, 1, 3000])
+    func historyScan(rows: Int) throws {
+        let (rig, store) = try rig { store in
+            // Revisions whose row IDs take eight and nine bytes.
+            for row in 0..<rows {
+                if row == 2900 {
+                    store.writer.revision = PackedRevision(rawValue: 1 << 56).main - 50
+                }
+                let size = row % 3 == 0 ? 4000 + row % 100 : row % 300
+                let value =
+                    row % 10 == 9
+                    ? SampleValue.object(5000, seed: 1) : SampleValue.random(size, seed: row)
+                let key = [UInt8](repeating: 7, count: 1 + row % 90)
+                try store.put(
+                    key, value, lease: [0, 1 << (row % 61), -1 << (row % 64), 1][row % 4])
+                if row % 7 == 0 { try store.delete(key) }
+                store.writer.finishRequest()
+            }
+        }
+        let history = try store.reader.history()
+        let pages = try rig.store.openReader()
+        try pages.connection.execute("BEGIN")
+        let leaves = try #require(try LogLeaves(pages.connection))
+        var parsed = 0
+        while let (_, row) = try leaves.next() { parsed += row == nil ? 0 : 1 }
+        #expect(parsed >= rows / 2)
+        #expect(try LogLeaves(store.connection) == nil)
+        for reader in [KeyReader(connection: pages.connection), store.reader] {
+            let (changes, sizes) = (
+                try HistoryScan(reader: reader), try HistoryScan(reader: reader)
+            )
+            var (found, counts) = ([ModelChange](), [Int]())
+            while try changes.nextChange({
+                found.append(ModelChange(key: Array($0), value: Array($2), record: $1))
+            }) {}
+            while try sizes.nextSize({ counts.append($2) }) {}
+            #expect(found == history && counts == history.map(\.value.count))
+        }
+    }
+
     @Test("pages that the copy does not need are on its freelist, and SQLite can reclaim them")
     func freePages() throws {
         let (rig, store) = try rig { store in

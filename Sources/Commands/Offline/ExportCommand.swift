@@ -207,6 +207,8 @@ enum ExportCommand {
         let target = output.path
         let exporter = EtcdExporter(connection)
         let total = try withStorageErrors(in: source) { () throws(StorageError) in
+            // The exporter runs statements for each row, which must not each begin a transaction.
+            try connection.execute("SAVEPOINT export")
             try StandbyRecord.checkComplete(on: connection)
             return try StoreCheck(connection: connection).changeCount()
         }
@@ -225,6 +227,9 @@ enum ExportCommand {
             size += UInt64(chunk.count)
             let done = exporter.changeCount + (size > 0 ? Int(total) : 0)
             progress.update(UInt64(done), "\(exporter.changeCount) revisions")
+        }
+        try withStorageErrors(in: source) { () throws(StorageError) in
+            try connection.execute("RELEASE export")
         }
         precondition(size == exporter.byteCount, "\(size) bytes of \(exporter.byteCount ?? 0)")
         progress.finish("\(exporter.changeCount) revisions")

@@ -27,9 +27,7 @@ package final class EtcdExporter {
     private let writer = BoltWriter()
     private var part = Part.history
     private var tree: BoltTreeWriter?
-    /// The history cursors: `sizes` for the measuring pass, `changes` for the writing pass.
-    private var sizes: ChangeSizes?
-    private var changes: ChangeCursor?
+    private var history: HistoryScan?
     private var leases: LeaseCursor?
     private var record = ProtoWriter(capacity: 4096)
     private var revisionKey: [UInt8] = []
@@ -54,8 +52,7 @@ package final class EtcdExporter {
     package func step() throws(StorageError) -> Bool {
         switch part {
         case .history:
-            let isDone = writer.isSizing ? try measureHistory() : try writeHistory()
-            if isDone { part = .leases }
+            if try passHistory() { part = .leases }
         case .leases: if try writeLeases() { part = .rest }
         case .rest:
             try writeSmallBuckets()
@@ -69,12 +66,6 @@ package final class EtcdExporter {
         return part != .end
     }
 
-    /// Resets the SQL statements between steps; the next step must run in the same transaction.
-    package func suspend() {
-        sizes?.suspend()
-        changes?.suspend()
-    }
-
     // MARK: the history
 
     private func beginHistory() -> BoltTreeWriter {
@@ -85,61 +76,53 @@ package final class EtcdExporter {
         return tree
     }
 
-    private func measureHistory() throws(StorageError) -> Bool {
+    /// Measures or writes some changes; returns true after the last.
+    private func passHistory() throws(StorageError) -> Bool {
         let tree = tree ?? beginHistory()
-        let sizes = sizes ?? ChangeSizes(reader: reader)
-        self.sizes = sizes
+        let history = if let history { history } else { try HistoryScan(reader: reader) }
+        self.history = history
         let bound = reader.stepBudget
-        let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
         for _ in 0..<Self.changesPerStep {
-            guard try sizes.next() else {
-                self.sizes = nil
+            let isFound =
+                try writer.isSizing
+                ? history.nextSize { measure($0, $1, valueBytes: $2, in: tree) }
+                : history.nextChange { write($0, $1, value: $2, to: tree) }
+            guard isFound else {
+                self.history = nil
                 try endHistory(tree)
                 return true
             }
-            let change = sizes.record
-            var size = WireSize.bytes(1, sizes.keyBytes)
-            if change.isLive {
-                size +=
-                    KeyValueView(nothing, change, nothing).bodySize
-                    + WireSize.bytes(5, sizes.valueBytes)
-            }
-            tree.count(
-                keyBytes: EtcdRevision.bytesCount + (change.isLive ? 0 : 1), valueBytes: size)
-            countChange(change.revision)
-            if reader.isPast(bound) { break }
+            if writer.output.count >= Self.bytesPerStep || reader.isPast(bound) { break }
         }
         return false
     }
 
-    private func writeHistory() throws(StorageError) -> Bool {
-        let tree = tree ?? beginHistory()
-        let changes =
-            if let changes { changes } else {
-                try ChangeCursor(reader: reader, from: PackedRevision(main: 0))
-            }
-        self.changes = changes
-        let bound = reader.stepBudget
-        while writer.output.count < Self.bytesPerStep, !reader.isPast(bound) {
-            guard try changes.next() else {
-                self.changes = nil
-                try endHistory(tree)
-                return true
-            }
-            let change = changes.record
-            record.removeAll()
-            if change.isLive {
-                record.keyValueRecord(KeyValueView(changes.key, change, try changes.value()))
-            } else {
-                record.tombstoneRecord(key: changes.key)
-            }
-            add(
-                EtcdRevision(
-                    main: change.revision.main, sub: change.revision.sub,
-                    isTombstone: !change.isLive), record.bytes, to: tree)
-            countChange(change.revision)
+    private func measure(
+        _ key: UnsafeRawBufferPointer, _ change: KeyRecord, valueBytes: Int, in tree: BoltTreeWriter
+    ) {
+        var size = WireSize.bytes(1, key.count)
+        if change.isLive {
+            let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
+            size += KeyValueView(nothing, change, nothing).bodySize + WireSize.bytes(5, valueBytes)
         }
-        return false
+        tree.count(keyBytes: EtcdRevision.bytesCount + (change.isLive ? 0 : 1), valueBytes: size)
+        countChange(change.revision)
+    }
+
+    private func write(
+        _ key: UnsafeRawBufferPointer, _ change: KeyRecord, value: UnsafeRawBufferPointer,
+        to tree: BoltTreeWriter
+    ) {
+        record.removeAll()
+        if change.isLive {
+            record.keyValueRecord(KeyValueView(key, change, value))
+        } else {
+            record.tombstoneRecord(key: key)
+        }
+        let revision = EtcdRevision(
+            main: change.revision.main, sub: change.revision.sub, isTombstone: !change.isLive)
+        add(revision, record.bytes, to: tree)
+        countChange(change.revision)
     }
 
     private func countChange(_ revision: PackedRevision) {

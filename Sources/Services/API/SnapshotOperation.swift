@@ -78,9 +78,9 @@ final class SnapshotOperation {
             if try reader.read(pages: Self.pagesPerStep, into: &content) == 0 { close() }
         case .etcd(let exporter, let reader):
             do throws(StorageError) {
-                let hasMore = try reader.readResumable(
-                    { (_) throws(StorageError) in try exporter.step() },
-                    suspend: { exporter.suspend() })
+                let hasMore = try reader.readResumable { (_) throws(StorageError) in
+                    try exporter.step()
+                }
                 exporter.takeOutput(into: &content)
                 if remaining == nil { remaining = exporter.byteCount }
                 if !hasMore { close() }

@@ -10,7 +10,7 @@ struct LogRecord {
     let byteCount: Int
 
     /// The maximum bytes of a record that fit on its leaf, and the minimum kept there if the record overflows.
-    private static let localBytesMax = PageLimits.pageBytes - 35
+    static let localBytesMax = PageLimits.pageBytes - 35
     private static let localBytesMin = (PageLimits.pageBytes - 12) * 32 / 255 - 23
     static let overflowBytes = PageLimits.pageBytes - 4
 
@@ -70,6 +70,9 @@ struct LogRecord {
 struct TablePage {
     /// The space on a leaf for cells and cell pointers.
     static let leafBytesMax = PageLimits.pageBytes - 8
+    /// The first byte of a page.
+    static let leafKind: UInt8 = 0x0d
+    static let interiorKind: UInt8 = 0x05
 
     private(set) var bytes = [UInt8](repeating: 0, count: PageLimits.pageBytes)
     private var pointerOffset = 8
@@ -78,12 +81,12 @@ struct TablePage {
 
     /// An empty leaf.
     init() {
-        bytes[0] = 0x0d
+        bytes[0] = Self.leafKind
         writeCounts()
     }
 
     init(rightChild: UInt32) {
-        bytes[0] = 0x05
+        bytes[0] = Self.interiorKind
         bytes.store(rightChild, at: 8)
         pointerOffset = 12
         writeCounts()

@@ -6,22 +6,15 @@
 ///
 /// A reader supports only one change cursor at a time.
 public final class ChangeCursor {
-    let statement: Statement
+    private let statement: Statement
     private let reader: KeyReader
     private var isDone = false
     // The change at which the cursor is suspended; nil while the statement is active or has not started.
     private var suspendedAt: PackedRevision?
 
     /// Begins at the first change at or after `revision`.
-    public convenience init(
-        reader: KeyReader, from revision: PackedRevision
-    ) throws(StorageError) {
-        self.init(try reader.changes(from: revision), of: reader)
-    }
-
-    /// - Parameter statement: a query with the columns of `KeyReader.changes`; parameter 1 is the start revision.
-    init(_ statement: Statement, of reader: KeyReader) {
-        (self.statement, self.reader) = (statement, reader)
+    public init(reader: KeyReader, from revision: PackedRevision) throws(StorageError) {
+        (statement, self.reader) = (try reader.changes(from: revision), reader)
     }
 
     deinit {

@@ -76,6 +76,24 @@ public final class Connection {
         return Int(count)
     }
 
+    /// Whether this is a page store's reader inside a transaction, so that its file has exactly what SQL would see.
+    var canReadPages: Bool {
+        slot != nil && sqlite3_db_readonly(handle, "main") == 1
+            && sqlite3_get_autocommit(handle) == 0
+    }
+
+    /// Reads a page through the VFS, which verifies it; requires `canReadPages`.
+    func read(page: UInt32, into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) {
+        var file: UnsafeMutablePointer<sqlite3_file>?
+        sqlite3_file_control(handle, nil, SQLITE_FCNTL_FILE_POINTER, &file)
+        let offset = Int64(page - 1) << PageLimits.pageShift
+        let code = file?.pointee.pMethods.pointee.xRead(
+            file, buffer.baseAddress, Int32(buffer.count), offset)
+        guard code == SQLITE_OK else {
+            throw .sqlite(code: code ?? SQLITE_MISUSE, message: "cannot read page \(page)")
+        }
+    }
+
     /// Runs one or more statements, discarding rows.
     public func execute(_ sql: String) throws(StorageError) {
         let code = sqlite3_exec(handle, sql, nil, nil, nil)
