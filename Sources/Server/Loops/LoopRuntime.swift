@@ -24,6 +24,8 @@ final class NIOLoopEnvironment: LoopEnvironment {
     /// Queued steps of long-running work.
     private var steps = Deque<() -> Void>()
     private var isStepDue = false
+    /// How long short steps follow one another; polling between them would cost a timer and a wakeup each.
+    private static let stepSeriesTime = TimeAmount.milliseconds(1)
     /// Whether a gRPC message has arrived in this turn, so that `endOfTurn` will flush without a scheduled task.
     var isInTurn = false
     /// Called for each request that the full inbox refused.
@@ -79,13 +81,19 @@ final class NIOLoopEnvironment: LoopEnvironment {
     private func armStep() {
         guard !isStepDue, !steps.isEmpty else { return }
         isStepDue = true
-        loop.assumeIsolated().executeAfterPendingIO { [self] in takeStep() }
+        loop.assumeIsolated().executeAfterPendingIO { [self] in
+            takeSteps(until: loop.now + Self.stepSeriesTime)
+        }
     }
 
-    private func takeStep() {
-        isStepDue = false
+    /// Runs steps as separate tasks, so that each one's output is flushed, and polls the sockets after `end`.
+    private func takeSteps(until end: NIODeadline) {
         let step = steps.removeFirst()
         step()
+        guard steps.isEmpty || loop.now >= end else {
+            return loop.assumeIsolated().execute { [self] in takeSteps(until: end) }
+        }
+        isStepDue = false
         armStep()
     }
 
