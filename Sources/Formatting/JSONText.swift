@@ -32,19 +32,33 @@ package enum JSONText {
     package static func escape(
         _ text: UnsafeBufferPointer<UInt8>, style: Style, to bytes: inout [UInt8]
     ) {
-        var (written, position) = (0, 0)
-        while position < text.count {
-            let start = position
-            let byte = text[start]
-            let scalar = byte < 0x80 ? Unicode.Scalar(byte) : firstScalar(of: text[start...])
-            position += scalar.map(UTF8.width) ?? 1
-            if let scalar, !style.escapes(scalar) { continue }
-            bytes += UnsafeBufferPointer(rebasing: text[written..<start])
-            writeEscape(of: scalar ?? "\u{fffd}", style: style, to: &bytes)
-            written = position
+        // Appending to an array costs more than escaping, so the output is collected in a buffer.
+        withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 1024) { buffer in
+            var (count, position) = (0, 0)
+            func write(_ byte: UInt8) {
+                buffer[count] = byte
+                count += 1
+            }
+            while position < text.count {
+                let start = position
+                let byte = text[start]
+                let scalar = byte < 0x80 ? Unicode.Scalar(byte) : firstScalar(of: text[start...])
+                position += scalar.map(UTF8.width) ?? 1
+                if let scalar, !style.escapes(scalar) {
+                    for index in start..<position { write(text[index]) }
+                } else {
+                    writeEscape(of: scalar ?? "\u{fffd}", style: style, write)
+                }
+                guard position == text.count || count + escapeBytesMax > buffer.count else {
+                    continue
+                }
+                bytes += UnsafeBufferPointer(rebasing: buffer[..<count])
+                count = 0
+            }
         }
-        bytes += UnsafeBufferPointer(rebasing: text[written...])
     }
+
+    private static let escapeBytesMax = 6
 
     private static func firstScalar(of text: Slice<UnsafeBufferPointer<UInt8>>) -> Unicode.Scalar? {
         var (parser, bytes) = (UTF8.ForwardParser(), text.makeIterator())
@@ -54,7 +68,7 @@ package enum JSONText {
 
     /// Writes the escape sequence of a scalar below U+10000.
     private static func writeEscape(
-        of scalar: Unicode.Scalar, style: Style, to bytes: inout [UInt8]
+        of scalar: Unicode.Scalar, style: Style, _ write: (UInt8) -> Void
     ) {
         let letter: Unicode.Scalar =
             switch scalar {
@@ -66,12 +80,12 @@ package enum JSONText {
             case "\u{c}" where style == .go: "f"
             default: "u"
             }
-        bytes.append(UInt8(ascii: "\\"))
-        bytes.append(UInt8(ascii: letter))
+        write(UInt8(ascii: "\\"))
+        write(UInt8(ascii: letter))
         guard letter == "u" else { return }
         for place in (0..<4).reversed() {
             let digit = UInt8((scalar.value >> (4 * place)) & 15)
-            bytes.append(digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10)
+            write(digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10)
         }
     }
 }
