@@ -14,7 +14,7 @@ extension MemberProcess {
     func scheduleFlush() {
         guard hasLogWriter else { return }
         if waitsForSpace, store.log.isRetryDue { waitsForSpace = false }
-        guard !isFlushing, !waitsForSpace, store.log.submitted.bytes > 0 else {
+        guard !isFlushing, !waitsForSpace, store.log.isFlushDue else {
             return scheduleHousekeeping()
         }
         isFlushing = true

@@ -130,6 +130,7 @@ final class MemberProcess: MemberHost {
             settings.isFirstRelease = setup.isUpgraded && number == 1
             if settings.isFirstRelease { settings.executor.acceptedFormat = .plain }
             if settings.isFirstRelease { settings.readClocks = nil }
+            if settings.isFirstRelease { settings.quorumFirstMilliseconds = 0 }
         #endif
         let directory = PeerDirectory(
             StoredIdentity(node.identity, initialMembers: node.initialMembers, peers: node.peers),

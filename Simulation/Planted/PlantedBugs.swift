@@ -53,6 +53,7 @@ public struct PlantedBug: Sendable {
             (["changeUnderway"], ["changes"]),
             (["eventsNotAdmitted", "transferInterleaves", "transferLosesEvent"], ["greedy"]),
             (["versionsUnbounded"], ["memory"]),
+            (["overdueAppendCommits", "delayedSaveAcknowledged"], ["isolated"]),
             (["promotedRequestRepeated", "passingRequestRepeated"], ["burst"]),
             (
                 [
@@ -434,6 +435,14 @@ public struct PlantedBug: Sendable {
             (
                 "passingRequestRepeated",
                 "A write that passes the forwarding window is forwarded twice."
+            ),
+            (
+                "overdueAppendCommits",
+                "An append that waited for a late quorum claims to be committed."
+            ),
+            (
+                "delayedSaveAcknowledged",
+                "A follower acknowledges entries whose save it has delayed."
             ),
             ("treeKeyHalved", "An API v2 key expires after half its TTL."),
             (

@@ -187,6 +187,10 @@
         case promotedRequestRepeated
         /// A request that bypasses the forwarding window also stays in the queue.
         case passingRequestRepeated
+        /// An append that was held for a spare follower claims that its entry is committed when the quorum is late.
+        case overdueAppendCommits
+        /// A follower acknowledges committed entries whose save it has delayed.
+        case delayedSaveAcknowledged
 
         // Set before a world starts, and read only by the world's single thread.
         package nonisolated(unsafe) static var planted: ServerBug?

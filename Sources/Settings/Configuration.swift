@@ -51,6 +51,7 @@ package struct Configuration: Sendable, Equatable {
     /// The threshold of the failure detector; 0 to derive it from the heartbeat interval.
     package var failoverTimeoutMilliseconds = 0
     package var isFailoverAdaptive = true
+    package var isQuorumFirst = true
     /// Whether an unresponsive leader is replaced before the election timeout; off if `--election-timeout` is set
     /// without `--martlet-failover-timeout`.
     package var fastFailover = true

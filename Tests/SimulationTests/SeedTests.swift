@@ -16,7 +16,8 @@ enum ScenarioFiles {
         "ahead", "archive", "auth", "automatic-membership", "behind", "bootstrap", "burst",
         "changes", "clients",
         "compaction", "corruption", "detector", "disk", "elections", "etcd", "failover", "greedy",
-        "kv", "large", "lease", "members", "memory", "network", "processes", "quota", "reelection",
+        "isolated", "kv", "large", "lease", "members", "memory", "network", "processes", "quota",
+        "reelection",
         "repair",
         "rolling", "single", "slow", "snapshot", "v2", "values", "watch",
     ]

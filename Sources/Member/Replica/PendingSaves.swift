@@ -28,10 +28,13 @@ struct PendingSaves {
 
     /// The size of unsaved entries at which no more may be added.
     var bytesMax = ReplicaLimits.bytesInFlightMax
+    /// When the log must start the saves that wait to share an fsync; nil if none waits.
+    var delayedUntil: Tick?
     private var saves: [Save] = []
     private var held: [(number: SaveNumber, messages: [Message])] = []
 
     var isEmpty: Bool { saves.isEmpty }
+    var count: Int { saves.count }
     var holdsMessages: Bool { !held.isEmpty }
     var byteCount: Int { saves.reduce(0) { $0 + $1.byteCount } }
     /// Whether unsaved entries have reached their limit; they can pile up while a quorum commits without this disk.

@@ -131,7 +131,9 @@ extension Replica {
         status.counts.add(batch.operations)
         if let leaseExpired { batch.expiries.forEach(leaseExpired) }
         for lease in batch.grants { tip?.executor.leases.begin(lease, now: now) }
-        for response in batch.responses { post(response, dependingOn: batch.index) }
+        for response in batch.responses where !delay(response, of: batch) {
+            post(response, dependingOn: batch.index)
+        }
     }
 
     private func deliver(_ events: [ChangeEvent], revision: Int64) {

@@ -261,7 +261,7 @@ extension Replica {
         _ encoded: EncodedBatch, _ responses: [ProposedBatch.Response], from executor: Executor
     ) throws(StorageError) -> Bool {
         let (payloads, byteCount) = encoded
-        let effects =
+        var effects =
             executor.memberRegistry.hasChanged
             ? proposeMembers(payloads[0], executor.members) : node.step(.propose(payloads))
         guard case .accepted(let first) = effects.proposal else {
@@ -290,6 +290,7 @@ extension Replica {
             }
         #endif
         status.leases = executor.leases.count
+        holdSpareAppends(in: &effects)
         try perform(effects)
         return true
     }

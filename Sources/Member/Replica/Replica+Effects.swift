@@ -18,10 +18,12 @@ extension ReplicaOutput {
 
 extension Replica {
     func perform(_ effects: Effects) throws(StorageError) {
-        for message in effects.sendNow { output.send(message) }
+        for message in effects.sendNow { send(message) }
         if effects.needsSave { try save(effects) }
         if !effects.sendAfterSave.isEmpty {
             saves.hold(effects.sendAfterSave, until: effects.saveNumber)
+            // The sender waits for this response, as before a leadership transfer.
+            if !effects.needsSave { startDelayedSaves() }
         }
         status.term = node.term
         status.note(last: node.last)
@@ -48,11 +50,19 @@ extension Replica {
             LogHardState(
                 term: $0.term.rawValue, vote: $0.vote?.rawValue ?? 0, commit: $0.commit.rawValue)
         }
+        let bytes = effects.append.reduce(0) { $0 + $1.byteCount }
+        let isDelayed = mayDelaySave(effects, byteCount: bytes)
         if !entries.isEmpty || hardState != nil {
-            ticket = try log.append(entries, hardState: hardState)
+            ticket = try log.append(entries, hardState: hardState, isDelayed: isDelayed)
         }
         guard let ticket else { preconditionFailure("a save without anything to save") }
-        let bytes = effects.append.reduce(0) { $0 + $1.byteCount }
+        let end = saves.delayedUntil ?? now.advanced(milliseconds: settings.delayedSaveMilliseconds)
+        saves.delayedUntil = isDelayed ? end : nil
+        #if SIMULATION
+            if isDelayed, ServerBug.delayedSaveAcknowledged.isPlanted {
+                effects.sendAfterSave.forEach(output.send)
+            }
+        #endif
         saves.add(
             PendingSaves.Save(
                 ticket: ticket, number: effects.saveNumber, byteCount: bytes, last: node.last.index,
@@ -194,6 +204,7 @@ extension Replica {
         role = .follower(FollowerState())
         pages.discard(after: pages.committedState.index)
         pipeline.orphanAll()
+        endQuorumFirst()
         for response in background.stopLeading() + reads.takeResponses() { retry(response.origin) }
         backlog.append(contentsOf: postponed)
         refuseForwardedBacklog()

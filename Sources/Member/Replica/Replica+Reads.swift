@@ -14,11 +14,14 @@ extension Replica {
         guard let context = reads.beginRound(begun: status.readsBegun, now: now) else { return }
         let mayWait = tip != nil && reads.mayWaitForPeerRequests(now: now)
         if mayWait { reads.waitForPeerRequests(now: now) }
-        try perform(node.step(.readIndex(context, mayWait: mayWait)))
+        var effects = node.step(.readIndex(context, mayWait: mayWait))
+        holdSpareHeartbeats(in: &effects)
+        try perform(effects)
     }
 
     func noteReads(_ effects: Effects) {
         for read in effects.readStates {
+            readQuorum.dropHeld()
             reads.resolve(read.context, index: read.index, begun: status.readsBegun, now: now)
         }
         for context in effects.readsFailed {

@@ -44,6 +44,9 @@ extension Replica {
         if isWaiting { wake.add(soon) }
         wake.add(coalescingDeadline)
         wake.add(forwards.nextDeadline)
+        wake.add(saves.delayedUntil)
+        wake.add(writeQuorum.deadline)
+        wake.add(readQuorum.deadline)
         guard let tip else {
             wake.add(tick)
             return wake.tick

@@ -117,6 +117,10 @@ package final class Replica {
     var saves = PendingSaves() {
         didSet { status.oldestSave = saves.oldestRequestedAt }
     }
+    /// The followers that a leader asks first to persist an entry, and to confirm a read.
+    var writeQuorum = QuorumFirst()
+    var readQuorum = QuorumFirst()
+    var delayedResponses = DelayedResponses()
     var stallDetector = StallDetector()
     var reads: ReadRequests
     var forwards: ForwardTable
@@ -239,6 +243,7 @@ package final class Replica {
         if case .append = message.body { return receive(append: message) }
         if case .readIndexRequest = message.body { reads.notePeerRequest(now: now) }
         if case .heartbeat = message.body { fenceIfNeeded(in: message.term) }
+        noteQuorumResponse(message)
         guarded { () throws(StorageError) in try perform(node.step(.received(message))) }
     }
 
@@ -280,6 +285,7 @@ package final class Replica {
         // Record the revision for auto-compaction. Followers do so too, because they may become the leader.
         background.sampleRevision(now: now, revision: publication.revision)
         guarded { () throws(StorageError) in
+            releaseOverdue()
             try advanceTicks()
             try loadDeferredEntries()
             try checkDiskSpace()

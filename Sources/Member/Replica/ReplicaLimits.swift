@@ -69,6 +69,11 @@ package enum ReplicaLimits {
     ///
     /// Later requests accumulate into one batch, because a batch's fixed cost exceeds that of its requests.
     static let batchesInFlightSoleVoterMax = 2
+    /// The requests and entry bytes up to which the only batch in flight counts as isolated (`QuorumFirst`).
+    static let isolatedRequestsMax = 2
+    static let isolatedBytesMax = 64 << 10
+    /// The most saves of committed entries that wait to share an fsync.
+    static let delayedSavesMax = 32
 
     /// Uncommitted entry bytes above which a leader starts no batch, and unsaved bytes above which a follower accepts
     /// no entries.

@@ -16,6 +16,8 @@ package struct ReplicaSettings: Sendable {
     /// Replaces `failoverMillisecondsMin` as the lower bound of the fast failover threshold, unless it is 0.
     package var failoverTimeoutMilliseconds: UInt64 = 0
     package var isFailoverAdaptive = true
+    /// How long an isolated request waits for the fastest followers before the others get it; 0 sends it to all.
+    package var quorumFirstMilliseconds: UInt64 = 4
     /// Creates a replacement failure detector; only the simulator and the lab set it.
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
     /// Reads the clocks that timestamp revisions; no decision depends on these times, and nil records none.
@@ -96,6 +98,9 @@ package struct ReplicaSettings: Sendable {
     /// Raft's tick interval, finer than the heartbeat interval so that randomized timeouts differ.
     var tickMilliseconds: UInt64 { max(1, heartbeatMilliseconds / UInt64(Self.ticksPerHeartbeat)) }
     static let ticksPerHeartbeat = 4
+
+    /// How long a follower may leave committed entries unsaved; the leader probes after a whole heartbeat interval.
+    var delayedSaveMilliseconds: UInt64 { min(heartbeatMilliseconds / 2, 50) }
 
     /// The default lower bound of the fast failover threshold, however short the heartbeat interval is.
     static let failoverMillisecondsMin = 250

@@ -186,7 +186,7 @@ struct ForwardTable {
         -> ForwardedRequest
     {
         let sequence = first + UInt64(sent.count)
-        let isTraceable = termCheckingMembers.contains(leader)
+        let isTraceable = supportsReceipts(leader)
         sent.append(
             Sent(
                 request: request, sequence: sequence, leader: leader, isTraceable: isTraceable,
@@ -213,6 +213,9 @@ struct ForwardTable {
         termCheckingMembers.removeAll { $0 == member }
         if checksTerm { termCheckingMembers.append(member) }
     }
+
+    /// Whether a member's release issues and uses receipts, which came with the check of terms.
+    func supportsReceipts(_ member: MemberID) -> Bool { termCheckingMembers.contains(member) }
 
     private func position(of sequence: UInt64) -> Int? {
         sequence >= first && sequence - first < UInt64(sent.count) ? Int(sequence - first) : nil

@@ -13,8 +13,8 @@ final class LoopTimer: Sendable {
     fileprivate struct Setting {
         /// `LoopTimer.never` if the timer is disarmed.
         var deadline = LoopTimer.never
-        /// When `deadline` was set.
-        var setAt = Tick(milliseconds: 0)
+        /// When `deadline` last moved to a later time.
+        var postponedAt = Tick(milliseconds: 0)
     }
 
     private let descriptor: CInt
@@ -26,6 +26,8 @@ final class LoopTimer: Sendable {
     private static let millisecondsMax: UInt64 = 1 << 42
     /// The timer is postponed at most this often, because a busy loop would otherwise make a system call every turn.
     private static let postponeIntervalMilliseconds: UInt64 = 50
+    /// The interval for a deadline that is this near, such as the timeout of a request that has just succeeded.
+    private static let nearMilliseconds: UInt64 = 5
 
     /// Creates the timer; must not be called on `loop`, because it blocks.
     ///
@@ -57,10 +59,12 @@ final class LoopTimer: Sendable {
     /// The timer may still fire at an earlier deadline, so the callback must check the time.
     func set(_ next: Tick?, now: Tick) {
         let next = next ?? Self.never
-        let mayPostpone = now.since(setting.value.setAt) >= Self.postponeIntervalMilliseconds
-        guard next < deadline || next > deadline && mayPostpone else { return }
+        if next < deadline { return set(next) }
+        let isNear = deadline <= now.advanced(milliseconds: Self.nearMilliseconds)
+        let interval = isNear ? Self.nearMilliseconds : Self.postponeIntervalMilliseconds
+        guard next > deadline, now.since(setting.value.postponedAt) >= interval else { return }
         set(next)
-        setting.value.setAt = now
+        setting.value.postponedAt = now
     }
 
     /// When the timer fires next; the maximum `Tick` if it is disarmed.

@@ -405,6 +405,7 @@ final class ServerNode {
         settings.electionTimeoutMilliseconds = UInt64(configuration.electionTimeoutMilliseconds)
         settings.fastFailover = configuration.fastFailover
         settings.isFailoverAdaptive = configuration.isFailoverAdaptive
+        if !configuration.isQuorumFirst { settings.quorumFirstMilliseconds = 0 }
         settings.failoverTimeoutMilliseconds = UInt64(configuration.failoverTimeoutMilliseconds)
         settings.heartbeatMilliseconds = UInt64(configuration.heartbeatIntervalMilliseconds)
         settings.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)

@@ -61,6 +61,12 @@ extension FlagTable {
             Lengthen the failover timeout after heartbeat gaps. False suits links that lose packets.
             """),
         Flag(
+            "martlet-quorum-first", default: "true", .member, .boolean(\.isQuorumFirst),
+            """
+            Send isolated requests to the fastest quorum first, which saves CPU time and fsyncs. The other members \
+            persist a write up to 50 ms later.
+            """),
+        Flag(
             "initial-election-tick-advance", default: "true", .member,
             .withoutEffect("the first election uses the same timeouts as any other"), .anyBoolean,
             "Shorten the first election timeout after startup."),

@@ -8,17 +8,18 @@ extension LogStore {
     /// The save is atomic across a crash unless it is larger than half a segment file. The entries must directly follow
     /// the last queued entry, and the commit index must not exceed the last entry.
     ///
+    /// - Parameter isDelayed: whether the writer may wait for a later write, or for `expedite`.
     /// - Throws: `.queueFull` if the queue is full. `.disk(.full)` if there is no space for the entries; nothing has
     ///   changed, so the caller may retry. A hard state without entries is accepted even on a full disk, and stays
     ///   queued. Once the log has failed permanently, that failure is thrown.
     public func append(
-        _ entries: [LogEntry], hardState: LogHardState? = nil
+        _ entries: [LogEntry], hardState: LogHardState? = nil, isDelayed: Bool = false
     ) throws(StorageError) -> LogTicket {
         precondition(!entries.isEmpty || hardState != nil, "nothing to append")
         var bytes = hardState == nil ? 0 : LogRecordHeader.bytes + LogHardState.payloadBytes
         for entry in entries { bytes += LogRecordHeader.bytes + entry.payload.count }
         monitor.lock()
-        defer { unlockAndSignal() }
+        defer { isDelayed ? monitor.unlock() : unlockAndSignal() }
         let reserve = min(LogLimits.controlReserveBytes, options.segmentBytes / 16)
         let charge = try admit(bytes, reserving: entries.isEmpty ? nil : reserve)
         for entry in entries {
@@ -28,6 +29,12 @@ extension LogStore {
         }
         if let hardState { submitted.append(hardState) }
         return enqueue(charge: charge)
+    }
+
+    /// Makes the writer save the delayed appends now.
+    public func expedite() {
+        monitor.lock()
+        unlockAndSignal()
     }
 
     /// Queues the removal of all entries after `index`, so that the caller can append replacements.
@@ -105,6 +112,7 @@ extension LogStore {
 
     /// Unlocks `monitor` before waking the writer, so that the writer does not immediately block on the lock.
     private func unlockAndSignal() {
+        dueTicket = submitted.lastTicket
         monitor.unlock()
         workArrived.signal()
     }

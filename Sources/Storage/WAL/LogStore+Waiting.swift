@@ -2,11 +2,14 @@
 // Belongs here: their wake-up conditions. Never here: the threads (LogWriter.swift), the work itself.
 
 extension LogStore {
+    /// Whether a queued write must be flushed now; `monitor` is held.
+    var isFlushDue: Bool { submitted.savedTicket < (isStopping ? submitted.lastTicket : dueTicket) }
+
     /// Waits until there is something to flush; false when stopping and all is written.
     package func waitForWork() -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
-        while submitted.bytes == 0 && failure == nil {
+        while !isFlushDue && failure == nil {
             if isStopping { return false }
             workArrived.wait(monitor)
         }

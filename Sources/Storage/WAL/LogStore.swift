@@ -41,6 +41,8 @@ public final class LogStore: @unchecked Sendable {
 
     // What wakes or stops the writer and the housekeeper.
     var failure: StorageError?
+    /// The newest write that the writer must save without waiting for more.
+    var dueTicket = LogTicket(0)
     var isStopping = false
     /// Whether a writer that found the disk full should flush again; set by a queued write, a new spare or `retry`.
     var isRetryDue = false

@@ -3,7 +3,6 @@
 // Whoever uses it plays the threads: turns, saves and checkpoints come when a test asks for them.
 
 import Raft
-import Storage
 import TestSupport
 import Transport
 
@@ -13,6 +12,7 @@ import Transport
 @testable import Member
 @testable import Server
 @testable import Services
+@testable import Storage
 
 /// What one member sends another.
 enum RigTraffic {
@@ -308,11 +308,13 @@ final class ReplicaRig {
         turn(after: time - min(time, now))
     }
 
+    private var isSaveDelayed: Bool { replica.saves.delayedUntil != nil && !store.log.isFlushDue }
+
     /// One turn of the log's writer: saves what is queued and says so; false if there was nothing.
     @discardableResult
     func save() -> Bool {
         do throws(StorageError) {
-            guard let ticket = try store.log.flush() else { return false }
+            guard !isSaveDelayed, let ticket = try store.log.flush() else { return false }
             replica.saved(through: ticket)
             return true
         } catch {
