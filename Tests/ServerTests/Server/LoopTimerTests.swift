@@ -27,9 +27,14 @@ struct LoopTimerTests {
             }
             let never = Tick(milliseconds: .max)
             #expect(moment(after: 0, set: 100_000) == now.advanced(milliseconds: 100_000))
-            #expect(moment(after: 10, set: 200_000) == now.advanced(milliseconds: 100_000))
-            #expect(moment(after: 10, set: 90_000) == now.advanced(milliseconds: 90_000))
-            #expect(moment(after: 60, set: 200_000) == now.advanced(milliseconds: 200_000))
+            #expect(moment(after: 10, set: 150_000) == now.advanced(milliseconds: 150_000))
+            #expect(moment(after: 20, set: 200_000) == now.advanced(milliseconds: 150_000))
+            // A near deadline is postponed more often, but not for every request.
+            #expect(moment(after: 20, set: 24) == now.advanced(milliseconds: 24))
+            #expect(moment(after: 21, set: 90_000) == now.advanced(milliseconds: 90_000))
+            #expect(moment(after: 22, set: 26) == now.advanced(milliseconds: 26))
+            #expect(moment(after: 23, set: 90_000) == now.advanced(milliseconds: 26))
+            #expect(moment(after: 80, set: 200_000) == now.advanced(milliseconds: 200_000))
             #expect(moment(after: 200_000, set: 200_001) == now.advanced(milliseconds: 200_001))
             #expect(moment(after: 200_100, set: nil) == never)
             timer.set(now, now: now)
