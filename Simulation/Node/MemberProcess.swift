@@ -127,10 +127,7 @@ final class MemberProcess: MemberHost {
         settings.apply(setup, on: node, in: world)
         settings.hasAutomaticMembership = setup.hasAutomaticMembership
         #if SIMULATION
-            settings.isFirstRelease = setup.isUpgraded && number == 1
-            if settings.isFirstRelease { settings.executor.acceptedFormat = .plain }
-            if settings.isFirstRelease { settings.readClocks = nil }
-            if settings.isFirstRelease { settings.quorumFirstMilliseconds = 0 }
+            if setup.isUpgraded, number == 1 { settings.imitateFirstRelease() }
         #endif
         let directory = PeerDirectory(
             StoredIdentity(node.identity, initialMembers: node.initialMembers, peers: node.peers),
@@ -348,6 +345,15 @@ final class MemberProcess: MemberHost {
 }
 
 extension ReplicaSettings {
+    #if SIMULATION
+        fileprivate mutating func imitateFirstRelease() {
+            isFirstRelease = true
+            executor.acceptedFormat = .plain
+            readClocks = nil
+            quorumFirstMilliseconds = 0
+        }
+    #endif
+
     /// Applies the settings that all processes of a world share.
     fileprivate mutating func apply(_ setup: WorldSetup, on node: SimulatedNode, in world: World) {
         // Safe because the world runs on one thread and outlives its processes.
