@@ -69,6 +69,18 @@ def test_a_follower_with_a_slow_disk_holds_nobody_up(slowable: Cluster) -> None:
     print(load.verify())
 
 
+def test_a_slow_disk_is_not_waited_for_once_per_megabyte(slowable):
+    """A wiped member fills a log segment of 64 MiB before it starts; 64 waits would take half a minute."""
+    victim = slowable.members[slowable.follower()]
+    victim.kill()
+    victim.wipe()
+    victim.slow_disk(500)
+    victim.start(wait=False)
+    wait_until(lambda: any(Path(victim.data_dir).rglob("*.wal")), "the first segment is ready", seconds=30)
+    victim.slow_disk(0)
+    victim.wait_ready()
+
+
 @pytest.mark.timed
 def test_a_leader_whose_disk_fails_is_followed_at_once(shim: Path) -> None:
     """It tried to hand over first, which it can't, and then waited for its clients.

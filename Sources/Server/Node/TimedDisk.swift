@@ -72,6 +72,11 @@ private final class TimedFile: DiskFile {
     private let clock: @Sendable () -> UInt64
     /// Started by the first read that has to wait.
     private let readThread = Mutex<DiskReadThread?>(nil)
+    private let writeBacksToSkip = Atomic<Int>(0)
+    /// The time spent in `writeBack` since the last sync, which counts toward the next one.
+    private let writeBackNanoseconds = Atomic<UInt64>(0)
+
+    private static let meanWriteBackNanosecondsMax: UInt64 = 20_000_000
 
     /// WAL syncs that take longer are logged, as in etcd.
     private static let slowNanoseconds: UInt64 = 1_000_000_000
@@ -128,13 +133,21 @@ private final class TimedFile: DiskFile {
 
     func dropCache() { file.dropCache() }
 
-    func writeBack() throws(DiskError) { try file.writeBack() }
+    /// Skips calls after a slow one, or a disk with high latency would make bulk writes take many times as long.
+    func writeBack() throws(DiskError) {
+        guard writeBacksToSkip.wrappingSubtract(1, ordering: .relaxed).oldValue <= 0 else { return }
+        let start = clock()
+        try file.writeBack()
+        let elapsed = clock() - start
+        writeBackNanoseconds.wrappingAdd(elapsed, ordering: .relaxed)
+        writeBacksToSkip.store(Int(elapsed / Self.meanWriteBackNanosecondsMax), ordering: .relaxed)
+    }
 
     func sync() throws(DiskError) {
         let start = clock()
         try file.sync()
         let end = clock()
-        let elapsed = end - start
+        let elapsed = end - start + writeBackNanoseconds.exchange(0, ordering: .relaxed)
         guard let syncSeconds else { return }
         syncSeconds.observe(nanoseconds: elapsed)
         guard isLog, elapsed > Self.slowNanoseconds else { return }
