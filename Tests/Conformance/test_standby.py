@@ -218,6 +218,7 @@ def test_a_replacement_that_cannot_succeed_keeps_the_data(writes, size, reason, 
     assert set(local(ours).values()) == {b"v"}
 
 
+@pytest.mark.timed
 def test_a_mass_deletion_arrives(stack, follow):
     source, theirs = stack.enter_context(serving(etcd="3.5", flags=("--max-txn-ops=10000",)))
     for part in range(15):
