@@ -74,6 +74,7 @@ def test_a_slow_disk_is_not_waited_for_once_per_megabyte(slowable):
     victim = slowable.members[slowable.follower()]
     victim.kill()
     victim.wipe()
+    victim.state = "existing"
     victim.slow_disk(500)
     victim.start(wait=False)
     wait_until(lambda: any(Path(victim.data_dir).rglob("*.wal")), "the first segment is ready", seconds=30)
