@@ -258,9 +258,10 @@ private final class PosixFile: DiskFile {
 
     func writeBack() throws(DiskError) {
         guard !skipsSync, file_write_back(descriptor) != 0 else { return }
-        // A sandbox may lack or forbid the call. No other error may be ignored: the next sync would not repeat it.
-        guard errno != ENOSYS, errno != EPERM else { return }
-        throw DiskError(errno, path: path, operation: "sync_file_range")
+        let error = DiskError(errno, path: path, operation: "sync_file_range")
+        // A sandbox that lacks or forbids the call does not examine the descriptor. Its error code proves nothing,
+        // because a failed write can have the same one, and the next sync would not report that failure again.
+        if file_write_back(-1) != 0, errno == EBADF { throw error }
     }
 
     func sync() throws(DiskError) {
