@@ -1,5 +1,5 @@
 // TimedDisk.swift: a disk wrapper that measures sync latency and WAL writes, and warns of slow syncs.
-// Belongs here: metrics, and moving slow reads to a thread. Never here: any change to the data read or written.
+// Belongs here: metrics, pacing, and moving slow reads to a thread. Never here: any change to the data.
 
 internal import Logging
 internal import Machine
@@ -133,8 +133,10 @@ private final class TimedFile: DiskFile {
 
     func dropCache() { file.dropCache() }
 
+    func writeBack() throws(DiskError) { try file.writeBack() }
+
     /// Skips calls after a slow one, or a disk with high latency would make bulk writes take many times as long.
-    func writeBack() throws(DiskError) {
+    func pace() throws(DiskError) {
         guard writeBacksToSkip.wrappingSubtract(1, ordering: .relaxed).oldValue <= 0 else { return }
         let start = clock()
         try file.writeBack()

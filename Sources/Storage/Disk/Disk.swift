@@ -62,9 +62,11 @@ public protocol DiskFile: AnyObject, Sendable {
     /// Advises the OS to evict the file from its page cache; does not affect contents or durability.
     func dropCache()
     /// Waits until the device has taken the written bytes, which are not durable yet; an error counts as one of `sync`.
-    ///
-    /// Bulk writers call this often, so that the WAL's syncs never queue behind much of their data.
     func writeBack() throws(DiskError)
+    /// Bulk writers call this often, so that the WAL's syncs never queue behind much of their data.
+    ///
+    /// The disk of a running member may call `writeBack`. Elsewhere no client waits, so nothing happens.
+    func pace() throws(DiskError)
 
     /// Makes the contents durable (fdatasync); never retry after an error, which leaves the contents on disk unknown.
     func sync() throws(DiskError)
@@ -92,6 +94,9 @@ extension DiskFile {
 
     /// Does nothing; the default for disks without a page cache.
     public func writeBack() throws(DiskError) {}
+
+    /// Does nothing by default.
+    public func pace() throws(DiskError) {}
 }
 
 /// Held while a data directory is in use; unlocked when the last reference is released.

@@ -122,7 +122,7 @@ public final class Checkpoint {
         let isLast = position == pages.count
         let isSyncDue = isLast || unsyncedPages >= pagesPerSync
         do {
-            try isSyncDue ? store.files.sync() : store.files.writeBack()
+            try isSyncDue ? store.files.sync() : store.files.pace()
         } catch {
             throw store.failCheckpoint(.disk(error))
         }

@@ -45,7 +45,7 @@ struct PageFiles {
         try database.write(bytes, at: Self.offset(of: page))
     }
 
-    func writeBack() throws(DiskError) { try database.writeBack() }
+    func pace() throws(DiskError) { try database.pace() }
 
     func sync() throws(DiskError) { try database.sync() }
 

@@ -241,7 +241,7 @@ extension LogStore {
                 zeroes.removeLast(offset + zeroes.count - options.segmentBytes)
             }
             try file.write(zeroes, at: UInt64(offset))
-            try file.writeBack()
+            try file.pace()
             offset += zeroes.count
         }
     }
