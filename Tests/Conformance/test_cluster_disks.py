@@ -70,16 +70,35 @@ def test_a_follower_with_a_slow_disk_holds_nobody_up(slowable: Cluster) -> None:
 
 
 def test_a_slow_disk_is_not_waited_for_once_per_megabyte(slowable):
-    """A wiped member fills a log segment of 64 MiB before it starts; 64 waits would take half a minute."""
+    """A wiped member fills a log segment of 64 MiB before it starts, and a spare one afterward.
+
+    For either one, 64 waits would take over half a minute.
+    """
     victim = slowable.members[slowable.follower()]
     victim.kill()
     victim.wipe()
     victim.state = "existing"
+    victim.environment["NO_FALLOCATE"] = "1"
     victim.slow_disk(500)
     victim.start(wait=False)
-    wait_until(lambda: any(Path(victim.data_dir).rglob("*.wal")), "the first segment is ready", seconds=30)
+    wait_until(lambda: any(victim.data_dir.rglob("*.wal")), "the first segment is ready", seconds=30)
+    wait_until(lambda: len(list(victim.data_dir.rglob("*.wal"))) > 1, "the spare segment is ready", seconds=30)
     victim.slow_disk(0)
     victim.wait_ready()
+
+
+def test_a_failed_write_back_is_fatal_and_a_forbidden_one_is_not(shim):
+    """Both are EPERM. The kernel reports a failed write only once, so the next sync would succeed."""
+    with Cluster(1, shim=shim, start=False) as cluster:
+        member = cluster.members[0]
+        member.environment.update(NO_FALLOCATE="1", DENY_WRITE_BACK="file")
+        member.start(wait=False)
+        assert member.wait_exit(30) > 0
+        assert "sync_file_range" in member.log()
+        member.environment["DENY_WRITE_BACK"] = "call"
+        member.start()
+        wait_until(lambda: len(list(member.data_dir.rglob("*.wal"))) > 1, "the spare segment is ready")
+        cluster.wait_agreed()
 
 
 @pytest.mark.timed
