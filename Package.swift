@@ -168,7 +168,7 @@ let package = Package(
                 "Services", "Offline", "Settings", "Member", "Machine", "Raft", "Storage",
                 "Transport",
                 "Calls", "Query", "Formatting", "Diagnostics", "Standby",
-                "Etcd", "Bolt", "CMalloc", "CProcess", "CResolver", "CTimer",
+                "Etcd", "CMalloc", "CProcess", "CResolver", "CTimer",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -180,7 +180,7 @@ let package = Package(
             name: "Commands",
             dependencies: [
                 "Server", "Offline", "Settings", "Member", "Machine", "Storage", "Transport",
-                "Calls", "Query", "Etcd", "Bolt", "Formatting", "Diagnostics",
+                "Calls", "Query", "Etcd", "Formatting", "Diagnostics",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),

@@ -2,7 +2,6 @@
 // Belongs here: the request and the checksum. Never here: connections (Transport/Client), file naming (OutputFile).
 // Source: etcdctl/README.md of etcd: its flags and variables, SNAPSHOT SAVE.
 
-internal import Bolt
 internal import Etcd
 internal import Offline
 internal import Storage
@@ -68,9 +67,7 @@ enum SnapshotSaveCommand {
                 throw .refused("cannot decode the server's response: \(error)")
             }
             if !last.isEmpty {
-                try withFileErrors(output.path) { () throws(BoltError) in
-                    try output.write(last, at: size)
-                }
+                try output.write(last, at: size)
             }
             digest.update(last)
             size += UInt64(last.count)

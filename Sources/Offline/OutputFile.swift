@@ -2,7 +2,6 @@
 // Belongs here: writing under a temporary name, the checksum, the rename. Never here: contents.
 // Source: Rules.md M8 (the SHA-256 at the end of a snapshot).
 
-package import Bolt
 internal import Etcd
 internal import Glibc
 internal import Member
@@ -47,11 +46,11 @@ package final class OutputFile {
         _ = unlink(scratch)
     }
 
-    package func write(_ bytes: [UInt8], at offset: UInt64) throws(BoltError) {
+    package func write(_ bytes: [UInt8], at offset: UInt64) throws(CommandError) {
         do throws(DiskError) {
             try file.write(bytes, at: offset)
         } catch {
-            throw .unreadable(reason: "\(error)")
+            throw .refused("\(error)")
         }
     }
 
@@ -72,9 +71,7 @@ package final class OutputFile {
                 try proceed()
                 digest.update(chunk)
             }
-            try withFileErrors(path) { () throws(BoltError) in
-                try write(digest.finish(), at: byteCount)
-            }
+            try write(digest.finish(), at: byteCount)
         }
         do throws(DiskError) {
             try file.sync()

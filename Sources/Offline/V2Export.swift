@@ -1,7 +1,6 @@
 // V2Export.swift: exports API v2 keys as JSON, for import into other systems.
 // Belongs here: the source and the destination. Never here: the JSON format (Member/V2, V2Dump.swift).
 
-internal import Bolt
 internal import Member
 package import Storage
 
@@ -28,9 +27,7 @@ package enum V2Export {
             case .standardOutput:
                 guard Console.write(chunk) else { throw .refused("standard output was closed") }
             case .file(let file):
-                try withFileErrors(file.path) { () throws(BoltError) in
-                    try file.write(chunk, at: size)
-                }
+                try file.write(chunk, at: size)
             }
             size += UInt64(chunk.count)
         }

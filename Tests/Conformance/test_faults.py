@@ -95,6 +95,20 @@ def check_all(client: Client, acknowledged: dict[bytes, tuple[bytes, int]]) -> N
         assert (kv.value, kv.mod_revision) == (value, revision), f"{key!r} was altered"
 
 
+@pytest.mark.martlet
+def test_a_snapshot_on_a_full_disk_names_the_cause(small_disk):
+    target = small_disk / "out.db"
+    with Server() as server:
+        with Client(server.endpoint) as client:
+            client.put(b"large", random.Random(7).randbytes(1_000_000))
+        ballast = fill(small_disk, 64 << 10)
+        saved = refused("snapshot", "save", target, f"--endpoints={server.endpoint}", saying="(?i)no space|full")
+        server.stop()
+        exported = refused("export", server.data_dir, f"--output={target}", saying="(?i)no space|full")
+    assert "cannot be read" not in saved + exported
+    assert list(small_disk.iterdir()) == [ballast]
+
+
 def test_a_full_disk_loses_nothing(small_disk: Path) -> None:
     with Server(data_dir=small_disk / "data") as server:
         ballast = fill(small_disk, 24 << 20)

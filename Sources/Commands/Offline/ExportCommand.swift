@@ -3,7 +3,6 @@
 
 internal import Etcd
 internal import Server
-internal import Bolt
 internal import Member
 internal import Offline
 internal import Storage
@@ -173,9 +172,7 @@ enum ExportCommand {
         let output = try OutputFile(target, disk: PosixDisk())
         let size = snapshot.file.byteCount
         try snapshot.file.forEachChunk(upTo: size) { (chunk, offset) throws(CommandError) in
-            try withFileErrors(target) { () throws(BoltError) in
-                try output.write(Array(chunk), at: offset)
-            }
+            try output.write(Array(chunk), at: offset)
         }
         try output.finish(byteCount: size)
         Console.printLine(
@@ -223,7 +220,7 @@ enum ExportCommand {
             }
             chunk.removeAll(keepingCapacity: true)
             exporter.takeOutput(into: &chunk)
-            try withFileErrors(target) { () throws(BoltError) in try output.write(chunk, at: size) }
+            try output.write(chunk, at: size)
             size += UInt64(chunk.count)
             let done = exporter.changeCount + (size > 0 ? Int(total) : 0)
             progress.update(UInt64(done), "\(exporter.changeCount) revisions")

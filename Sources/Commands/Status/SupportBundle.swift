@@ -63,7 +63,7 @@ enum SupportBundle {
             ("status", JSON(diagnosis.jsonFields)), ("members", JSON(parts)),
         ])
         let bytes = Array((document.text + "\n").utf8)
-        try refusingOnError { try file.write(bytes, at: 0) }
+        try file.write(bytes, at: 0)
         try file.finish(byteCount: UInt64(bytes.count), hasChecksum: false)
         for line in missing {
             Console.warn(RowText.line("martlet: the bundle lacks the details of \(line)"))

@@ -2,7 +2,6 @@
 // Belongs here: copying, rate limiting, naming and removing files. Never here: scheduling (BackupScheduler).
 // Source: Backup.md, "Scheduled backups"; the file is what Maintenance.Snapshot would send (Rules.md M8).
 
-internal import Bolt
 internal import Etcd
 internal import Machine
 internal import Member
@@ -174,9 +173,7 @@ struct BackupWriter {
             onProgress(source)
             if chunk.isEmpty { continue }
             try withOutputErrors { () throws(CommandError) in
-                try withFileErrors(output.path) { () throws(BoltError) in
-                    try output.write(chunk, at: offset)
-                }
+                try output.write(chunk, at: offset)
             }
             offset += UInt64(chunk.count)
             if let bytesPerSecond {
