@@ -36,7 +36,7 @@ HZ = os.sysconf("SC_CLK_TCK")
 PUT = ["put", "--key-size=8", "--val-size=256", "--key-space-size=100000", "--total=N"]
 PRE_KEY = [LOADGEN, "preload", "--prefix=one/", "--keys=1", "--conns=1", "--clients=1"]
 PRE_PAGE = [LOADGEN, "preload", "--prefix=page/", "--keys=1000", "--conns=4", "--clients=50"]
-PRE_LARGE = [LOADGEN, "preload", "--prefix=large/", "--keys=5000", "--val-size=1000", "--conns=4", "--clients=50"]
+PRE_LARGE = [LOADGEN, "preload", "--prefix=large/", "--keys=10000", "--val-size=1000", "--conns=4", "--clients=50"]
 PRE_MIX = [LOADGEN, "preload", "--prefix=mix/", "--keys=10000", "--conns=10", "--clients=200"]
 PRE_V2 = [LOADGEN, "v2-set", "--prefix=v2/", "--keys=1", "--total=1"]
 WORKLOADS = [
@@ -50,8 +50,8 @@ WORKLOADS = [
     ("range-lin",       BENCH,  10,  100, 100000, ["range", "one/000000", "--consistency=l", "--total=N"], [PRE_KEY]),
     ("range-ser",       BENCH,  10,  100, 100000, ["range", "one/000000", "--consistency=s", "--total=N"], [PRE_KEY]),
     ("range-page1000",  BENCH,  10,   10,   4000, ["range", "page/", "page0", "--consistency=l", "--total=N"], [PRE_PAGE]),
-    # Four lists of 5 MB at a time over one connection.
-    ("range-large",     BENCH,   1,    4,    600, ["range", "large/", "large0", "--consistency=l", "--total=N"], [PRE_LARGE]),
+    # Four lists of 10 MB at a time over one connection.
+    ("range-large",     BENCH,   1,    4,    300, ["range", "large/", "large0", "--consistency=l", "--total=N"], [PRE_LARGE]),
     ("txn-put4",        BENCH,  10,  100,  20000, ["txn-put", "--key-size=8", "--val-size=256", "--txn-ops=4",
                                                    "--key-space-size=100000", "--total=N"], []),
     ("txn-mixed",       LOADGEN, 10, 100,  60000, ["txn-mixed", "--prefix=mix/", "--keys=10000", "--read-ratio=0.5", "--total=N"], [PRE_MIX]),
