@@ -50,3 +50,8 @@ package func withFileErrors<Result, Failure: Error>(
         throw .corrupt(file: file, reason: "\(error)")
     }
 }
+
+/// Runs `body`, and refuses with the description of its error.
+package func refusingOnError<Result>(_ body: () throws -> Result) throws(CommandError) -> Result {
+    do { return try body() } catch { throw .refused("\(error)") }
+}

@@ -83,11 +83,7 @@ package final class InputFile: BoltSource {
     }
 
     static func exists(_ path: String, _ disk: any Disk) throws(CommandError) -> Bool {
-        do throws(DiskError) {
-            return try disk.exists(path)
-        } catch {
-            throw .refused("\(error)")
-        }
+        try refusingOnError { try disk.exists(path) }
     }
 
     /// Takes a shared lock until the file is closed, which blocks exclusive locks such as etcd's on its database.

@@ -17,27 +17,25 @@ package final class OutputFile {
 
     package static let unfinishedSuffix = ".part"
 
-    /// Creates the temporary file; fails if `path` already exists.
+    package static func unfinishedSuffix(of writer: UInt64) -> String {
+        ".\(writer.idText)\(unfinishedSuffix)"
+    }
+
+    /// Creates the temporary file PATH.WRITER.part; fails if `path` already exists.
+    ///
+    /// - Parameter writer: distinguishes the temporary file from the user's files and those of other processes.
     package init(
-        _ path: String, disk: any Disk, unfinishedSuffix: String = OutputFile.unfinishedSuffix
+        _ path: String, disk: any Disk, writer: UInt64 = .random(in: 0 ... .max)
     ) throws(CommandError) {
+        try Self.checkIsAbsent(path, disk)
+        let scratch = path + Self.unfinishedSuffix(of: writer)
+        file = try refusingOnError {
+            try disk.remove(scratch)
+            return try disk.open(scratch, create: true)
+        }
         self.path = path
         self.disk = disk
-        scratch = path + unfinishedSuffix
-        do throws(DiskError) {
-            guard try !disk.exists(path) else {
-                throw DiskError.failed(path: path, operation: "create", code: EEXIST)
-            }
-            try disk.remove(scratch)
-            file = try disk.open(scratch, create: true)
-        } catch {
-            if case .failed(_, _, EEXIST) = error {
-                throw .refused(
-                    "\(path) exists: nothing was changed. Choose another name, or move the file away"
-                )
-            }
-            throw .refused("\(error)")
-        }
+        self.scratch = scratch
     }
 
     deinit {
@@ -47,11 +45,7 @@ package final class OutputFile {
     }
 
     package func write(_ bytes: [UInt8], at offset: UInt64) throws(CommandError) {
-        do throws(DiskError) {
-            try file.write(bytes, at: offset)
-        } catch {
-            throw .refused("\(error)")
-        }
+        try refusingOnError { try file.write(bytes, at: offset) }
     }
 
     /// Appends the SHA-256 checksum and renames the file to its final name; durable on return.
@@ -73,18 +67,20 @@ package final class OutputFile {
             }
             try write(digest.finish(), at: byteCount)
         }
-        do throws(DiskError) {
-            try file.sync()
-        } catch {
-            throw .refused("\(error)")
-        }
+        try refusingOnError(file.sync)
         try check(scratch)
-        do throws(DiskError) {
+        // Writing can take minutes, and the rename would replace a file that was created meanwhile.
+        try Self.checkIsAbsent(path, disk)
+        try refusingOnError {
             try disk.rename(scratch, to: path)
             isFinished = true
             try disk.syncDirectory(DataDirectory.parent(of: path))
-        } catch {
-            throw .refused("\(error)")
         }
+    }
+
+    private static func checkIsAbsent(_ path: String, _ disk: any Disk) throws(CommandError) {
+        guard try InputFile.exists(path, disk) else { return }
+        throw .refused(
+            "\(path) exists: nothing was changed. Choose another name, or move the file away")
     }
 }

@@ -20,9 +20,7 @@ enum SupportBundle {
     )
         throws(CommandError) -> Bool
     {
-        // The random suffix keeps the temporary file from replacing one of the user's.
-        let file = try OutputFile(
-            path, disk: PosixDisk(), unfinishedSuffix: ".\(UInt64.random(in: 0 ... .max).idText)")
+        let file = try OutputFile(path, disk: PosixDisk())
         let members = diagnosis.survey.members
         let urls = members.map { member in
             attempts.first {

@@ -101,7 +101,7 @@ package final class DirectoryArchive: ArchiveStore {
                     + "--martlet-backup-retention, which can free all but the newest base and its log"
             )
         }
-        let unfinished = "\(name).\(writer.idText)\(OutputFile.unfinishedSuffix)"
+        let unfinished = name + OutputFile.unfinishedSuffix(of: writer)
         do throws(ArchiveError) {
             try onDisk { () throws(DiskError) in
                 // Do not reuse the file of an earlier attempt, whose fsync may have failed.

@@ -31,12 +31,7 @@ final class DqliteDirectory {
 
     /// Lists and locks a directory; nil if it has no dqlite files.
     init?(_ path: String, disk: any Disk) throws(CommandError) {
-        let names: [String]
-        do throws(DiskError) {
-            names = try disk.list(path)
-        } catch {
-            throw .refused("\(error)")
-        }
+        let names = try refusingOnError { try disk.list(path) }
         self.path = path
         log = DqliteLog(names, in: path)
         let found = names.compactMap { DqliteSnapshot(name: $0, in: path) }

@@ -145,12 +145,7 @@ package struct EtcdDirectory {
     private func files(
         from index: UInt64, andOneBefore: Bool, disk: any Disk
     ) throws(CommandError) -> [EtcdLogFile] {
-        let names: [String]
-        do throws(DiskError) {
-            names = try disk.list(logFolder)
-        } catch {
-            throw .refused("\(error)")
-        }
+        let names = try refusingOnError { try disk.list(logFolder) }
         let found = names.compactMap { name in
             EtcdLogFile.numbers(ofName: name).map { (name: name, numbers: $0) }
         }

@@ -186,11 +186,7 @@ package struct EtcdV2Keys {
 
     private static func names(in folder: String, _ disk: any Disk) throws(CommandError) -> [String]
     {
-        do throws(DiskError) {
-            return try disk.list(folder)
-        } catch {
-            throw .refused("\(error)")
-        }
+        try refusingOnError { try disk.list(folder) }
     }
 
     private static func content(of path: String) throws(CommandError) -> [UInt8] {

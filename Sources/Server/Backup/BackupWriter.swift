@@ -6,6 +6,7 @@ internal import Etcd
 internal import Machine
 internal import Member
 internal import Offline
+internal import Raft
 internal import Storage
 
 enum BackupError: Error, CustomStringConvertible {
@@ -123,7 +124,7 @@ struct BackupWriter {
         guard try !listed().contains(name) else { throw .alreadyMade(name) }
         let output = try withOutputErrors { () throws(CommandError) in
             try OutputFile(
-                "\(directory)/\(name.text)", disk: disk, unfinishedSuffix: unfinishedSuffix)
+                "\(directory)/\(name.text)", disk: disk, writer: identity.member.rawValue)
         }
         return Copy(
             name: name, output: output,
@@ -132,7 +133,7 @@ struct BackupWriter {
 
     /// Includes the member ID, because members may share the backup directory.
     private var unfinishedSuffix: String {
-        ".\(identity.member.idText)\(OutputFile.unfinishedSuffix)"
+        OutputFile.unfinishedSuffix(of: identity.member.rawValue)
     }
 
     private func throwIfStopping() throws(CommandError) {
