@@ -13,6 +13,7 @@ package final class OutputFile {
     private let disk: any Disk
     private let file: any DiskFile
     private let scratch: String
+    private let cleanup: SignalCleanup?
     private var isFinished = false
 
     package static let unfinishedSuffix = ".part"
@@ -23,12 +24,12 @@ package final class OutputFile {
 
     /// Creates the temporary file PATH.WRITER.part; fails if `path` already exists.
     ///
-    /// - Parameter writer: distinguishes the temporary file from the user's files and those of other processes.
-    package init(
-        _ path: String, disk: any Disk, writer: UInt64 = .random(in: 0 ... .max)
-    ) throws(CommandError) {
+    /// - Parameter writer: the ID of a member, which removes its own leftovers. A command passes nil: it gets a random
+    ///   ID, which no other file has, and its temporary file is deleted if it is interrupted.
+    package init(_ path: String, disk: any Disk, writer: UInt64? = nil) throws(CommandError) {
         try Self.checkIsAbsent(path, disk)
-        let scratch = path + Self.unfinishedSuffix(of: writer)
+        let scratch = path + Self.unfinishedSuffix(of: writer ?? .random(in: 0 ... .max))
+        cleanup = writer == nil ? SignalCleanup(deleting: scratch) : nil
         file = try refusingOnError {
             try disk.remove(scratch)
             return try disk.open(scratch, create: true)
@@ -79,7 +80,7 @@ package final class OutputFile {
     }
 
     private static func checkIsAbsent(_ path: String, _ disk: any Disk) throws(CommandError) {
-        guard try InputFile.exists(path, disk) else { return }
+        guard try InputFile.exists(path, disk) || Paths.isLink(path) else { return }
         throw .refused(
             "\(path) exists: nothing was changed. Choose another name, or move the file away")
     }

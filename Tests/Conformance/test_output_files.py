@@ -1,6 +1,6 @@
 """test_output_files.py: a command that writes a file never deletes or replaces another one.
 
-Belongs here: files beside the target, and concurrent writers. Never here: full disks (test_faults.py).
+Belongs here: files beside the target, concurrent writers, signals. Never here: full disks (test_faults.py).
 """
 
 import os
@@ -10,7 +10,7 @@ import subprocess
 import pytest
 
 from cluster import wait_until
-from migration import martlet
+from migration import martlet, refused
 from server import Server, binary
 
 pytestmark = pytest.mark.martlet
@@ -40,3 +40,26 @@ def test_overlapping_saves_share_no_file_and_keep_a_target_that_appeared(tmp_pat
             errors = save.communicate(timeout=60)[1]
             assert save.returncode == 1 and f"{target} exists" in errors, errors
     assert list(tmp_path.iterdir()) == [target] and target.read_text() == "mine"
+
+
+def test_a_dangling_link_is_kept(server, tmp_path):
+    link = tmp_path / "out.db"
+    link.symlink_to("unmounted/out.db")
+    refused("snapshot", "save", link, f"--endpoints={server.endpoint}", saying="exists")
+    assert link.is_symlink()
+
+
+@pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGINT, signal.SIGTERM], ids=lambda number: number.name)
+@pytest.mark.parametrize("action", ["default", "ignore"])
+def test_a_signal_leaves_no_temporary_file(tmp_path, number, action):
+    target = tmp_path / "out.db"
+    with Server() as paused:
+        os.kill(paused.process.pid, signal.SIGSTOP)
+        try:
+            save = subprocess.Popen(["env", f"--{action}-signal={number.name}", binary(), "snapshot", "save", target,
+                                     f"--endpoints={paused.endpoint}"])
+            wait_until(lambda: list(tmp_path.glob("*.part")), "the save has started")
+            save.send_signal(number)
+        finally:
+            os.kill(paused.process.pid, signal.SIGCONT)
+        assert (save.wait(60), list(tmp_path.iterdir())) == ((-number, []) if action == "default" else (0, [target]))
