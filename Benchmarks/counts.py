@@ -81,7 +81,8 @@ def measure(cluster: Cluster, requests: int, rate: int) -> dict[str, list[float]
     followers = cluster.followers()
     client = [f"--endpoints={followers[0]}", *cluster.tls]
     output(TOOLS / "etcdctl", *client, "put", "k", "v" * 256)
-    time.sleep(2)  # A new member fills its first log segment in the background.
+    # A new leader broadcasts its first requests, and a new member fills a log segment in the background.
+    output(*loads["put"], *client, "--total=100", "--rate=50")
     idle, idle_seconds, _ = cluster.count("sleep", 5)
     results = {}
     for name, load in loads.items():

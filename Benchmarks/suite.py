@@ -28,6 +28,7 @@ from typing import NamedTuple
 
 import kubebench
 from kubebench import BUILD, HERE, Line, execute, number, program, ratio, say
+from summary import MAX_OTHER, other
 
 PARTS = ["node", "cluster", "bigdata", "snapshot", *kubebench.ROWS]
 
@@ -60,14 +61,23 @@ def summary_rows(keys: int) -> list[Row]:
     ]
 
 
+def results(folder: Path) -> list[Line]:
+    return [json.loads(line) for path in folder.glob("*.jsonl") for line in path.read_text().splitlines()]
+
+
+def is_disturbed(line: Line) -> bool:
+    """Only the runs of bench.py record the CPU time of other processes."""
+    return "other_cpu_s" in line and other(line) > MAX_OTHER  # type: ignore[no-untyped-call]
+
+
 def medians(row: Row, out: Path) -> dict[str, float]:
-    """The median of all runs, by server."""
-    values: dict[str, list[float]] = {}
-    for path in (out / row.part).glob("*.jsonl"):
-        for line in map(json.loads, path.read_text().splitlines()):
-            if line.get("workload") == row.workload:
-                values.setdefault(line["label"].partition("/")[0], []).append(row.value(line))
-    return {name: statistics.median(runs) for name, runs in values.items()}
+    """The median by server. As in compare.py, disturbed runs count only if there are no others."""
+    runs: dict[str, list[Line]] = {}
+    for line in results(out / row.part):
+        if line.get("workload") == row.workload:
+            runs.setdefault(line["label"].partition("/")[0], []).append(line)
+    return {name: statistics.median(map(row.value, [line for line in lines if not is_disturbed(line)] or lines))
+            for name, lines in runs.items()}
 
 
 def summary(args: argparse.Namespace, failed: list[str]) -> str:
@@ -88,7 +98,7 @@ def summary(args: argparse.Namespace, failed: list[str]) -> str:
 def command(part: str, args: argparse.Namespace) -> list[object]:
     common = ["-m", args.martlet, "-d", args.out / part, *(["-e", args.peer] if args.peer else [])]
     others = [f"{name}={binary}" for name, binary in args.others.items()]
-    run = [HERE / "run.sh", *common, "-r", args.repeats, "-s", args.scale, *(f"-v{other}" for other in others)]
+    run = [HERE / "run.sh", *common, "-r", args.repeats, "-s", args.scale, *(f"-v{server}" for server in others)]
     kube = [HERE / "kubebench.py", *common, "-w", part, *others]
     return {
         "node": [*run, "-k", 0, "-w", args.workloads],
@@ -166,6 +176,8 @@ def main() -> int:
     for part in parts:
         start = time.monotonic()
         status, output = execute([str(word) for word in command(part, args)])
+        if not status and part in ("node", "cluster") and not results(args.out / part):
+            status, output = 1, f"bench: part {part} has none of the workloads {args.workloads}"
         say(f"part {part} {'failed after' if status else 'took'} {time.monotonic() - start:.0f} s")
         if status:
             failed.append(part)
@@ -174,6 +186,9 @@ def main() -> int:
             text += f"## {part}\n\n" + (f"{output}\n" if part in kubebench.ROWS else f"```\n{output}```\n\n")
     version = execute([args.peer or kubebench.TOOLS / "etcd", "--version"])[1].partition("\n")[0]
     text += f"## Summary\n\n{summary(args, failed)}\n\nRuns per median: {args.repeats}. {version}.\n"
+    if disturbed := sum(is_disturbed(line) for part in parts for line in results(args.out / part)):
+        text += (f"Warning: other processes used more than {MAX_OTHER:g}% of the CPU in {disturbed} runs. "
+                 "A median includes such runs only if it has no others.\n")
     if failed:
         text += f"Failed parts: {', '.join(failed)}.\n"
     (args.out / "table.md").write_text(text)
