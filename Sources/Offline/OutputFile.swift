@@ -13,6 +13,7 @@ package final class OutputFile {
     private let disk: any Disk
     private let file: any DiskFile
     private let scratch: String
+    private let isOfMember: Bool
     private let cleanup: SignalCleanup?
     private var isFinished = false
 
@@ -27,9 +28,14 @@ package final class OutputFile {
     /// - Parameter writer: the ID of a member, which removes its own leftovers. A command passes nil: it gets a random
     ///   ID, which no other file has, and its temporary file is deleted if it is interrupted.
     package init(_ path: String, disk: any Disk, writer: UInt64? = nil) throws(CommandError) {
+        guard !path.isEmpty else { throw .refused("the name of the output file is empty") }
         try Self.checkIsAbsent(path, disk)
-        let scratch = path + Self.unfinishedSuffix(of: writer ?? .random(in: 0 ... .max))
-        cleanup = writer == nil ? SignalCleanup(deleting: scratch) : nil
+        let suffix = Self.unfinishedSuffix(of: writer ?? .random(in: 0 ... .max))
+        let nameBytes = (path + suffix).utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.count
+        let stem = nameBytes <= NAME_MAX ? path : DataDirectory.parent(of: path) + "/martlet"
+        let scratch = stem + suffix
+        isOfMember = writer != nil
+        cleanup = isOfMember ? nil : SignalCleanup(deleting: scratch)
         file = try refusingOnError {
             try disk.remove(scratch)
             return try disk.open(scratch, create: true)
@@ -70,13 +76,20 @@ package final class OutputFile {
         }
         try refusingOnError(file.sync)
         try check(scratch)
-        // Writing can take minutes, and the rename would replace a file that was created meanwhile.
-        try Self.checkIsAbsent(path, disk)
-        try refusingOnError {
-            try disk.rename(scratch, to: path)
-            isFinished = true
-            try disk.syncDirectory(DataDirectory.parent(of: path))
+        try moveIntoPlace()
+        isFinished = true
+        try refusingOnError { try disk.syncDirectory(DataDirectory.parent(of: path)) }
+    }
+
+    /// A command never replaces a file that appeared meanwhile. A member does, because members that share a directory
+    /// give the same name to backups of the same second and revision.
+    private func moveIntoPlace() throws(CommandError) {
+        if !isOfMember {
+            if link(scratch, path) == 0 { return try refusingOnError { try disk.remove(scratch) } }
+            // Either the file exists, or the file system has no hard links.
+            try Self.checkIsAbsent(path, disk)
         }
+        try refusingOnError { try disk.rename(scratch, to: path) }
     }
 
     private static func checkIsAbsent(_ path: String, _ disk: any Disk) throws(CommandError) {

@@ -4,7 +4,7 @@
 internal import Glibc
 internal import Synchronization
 
-/// While this object lives, SIGHUP, SIGINT, SIGPIPE and SIGTERM delete a file. A process has one such file at a time.
+/// While this object lives, SIGHUP, SIGINT and SIGTERM delete a file. A process has one such file at a time.
 final class SignalCleanup {
     /// The address of the path as a C string, or 0.
     private static let registered = Atomic<Int>(0)
@@ -12,7 +12,7 @@ final class SignalCleanup {
     init(deleting path: String) {
         free(Self.register(strdup(path)))
         // A signal that is ignored, as under nohup, or that the command handles keeps its action.
-        for number in [SIGHUP, SIGINT, SIGPIPE, SIGTERM] where Self.hasDefaultAction(number) {
+        for number in [SIGHUP, SIGINT, SIGTERM] where Self.hasDefaultAction(number) {
             signal(number) { SignalCleanup.terminate(by: $0) }
         }
     }

@@ -63,3 +63,10 @@ def test_a_signal_leaves_no_temporary_file(tmp_path, number, action):
         finally:
             os.kill(paused.process.pid, signal.SIGCONT)
         assert (save.wait(60), list(tmp_path.iterdir())) == ((-number, []) if action == "default" else (0, [target]))
+
+
+def test_names_of_extreme_lengths(server, tmp_path):
+    refused("snapshot", "save", "", f"--endpoints={server.endpoint}", saying="name of the output file is empty")
+    longest = tmp_path / ("é" * 126 + ".db")
+    martlet("snapshot", "save", longest, f"--endpoints={server.endpoint}")
+    assert list(tmp_path.iterdir()) == [longest]
