@@ -28,6 +28,9 @@ final class LineEditor {
 
     private static let wasInterrupted = Atomic(false)
 
+    /// The terminal's settings before libedit changes them; set before the signal handler that reads them exists.
+    private static let originalTerminal = Mutex(termios())
+
     private let clearsOnInterrupt: Bool
     private let readLine: ReadLine?
     private let addHistory: AddHistory?
@@ -51,7 +54,7 @@ final class LineEditor {
         let next: NextWord = { LineEditor.next($0, isFirst: $1 == 0) }
         dlsym(library, "rl_completion_entry_function")?.assumingMemoryBound(to: NextWord?.self)
             .pointee = next
-        guard clearsOnInterrupt else { return }
+        Self.originalTerminal.withLock { _ = tcgetattr(STDIN_FILENO, &$0) }
         // libedit's default read function would retry after a signal, hiding Ctrl-C.
         let character: NextCharacter = { _ in LineEditor.nextCharacter() }
         dlsym(library, "rl_getc_function")?.assumingMemoryBound(to: NextCharacter?.self).pointee =
@@ -60,6 +63,12 @@ final class LineEditor {
 
     /// The next code point typed; -1 at end of input or after Ctrl-C.
     private static func nextCharacter() -> Int32 {
+        // Replaces the handler that libedit installs for each line, which terminates the whole process group.
+        signal(SIGTERM) { number in
+            LineEditor.originalTerminal.withLock { _ = tcsetattr(STDIN_FILENO, TCSANOW, &$0) }
+            signal(number, nil)
+            raise(number)
+        }
         var bytes: [UInt8] = []
         while !wasInterrupted.load(ordering: .relaxed) {
             var byte: UInt8 = 0
