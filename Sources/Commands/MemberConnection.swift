@@ -36,6 +36,19 @@ final class MemberConnection {
         }
     }
 
+    /// Lets Ctrl-C cancel the call of another client while `body` runs, if `cancelCallsOnInterrupt` is in effect.
+    static func cancelingOnInterrupt<Result>(
+        _ client: GRPCClient, _ body: () throws(CommandError) -> Result
+    ) throws(CommandError) -> Result {
+        cancelable.store(client.descriptor, ordering: .relaxed)
+        defer { withExtendedLifetime(client) { cancelable.store(-1, ordering: .relaxed) } }
+        do throws(CommandError) {
+            return try body()
+        } catch {
+            throw cancelable.load(ordering: .relaxed) < 0 ? .refused("canceled") : error
+        }
+    }
+
     /// Makes a call, and passes each response message to `body`.
     func call(
         _ method: Method, _ request: some WireMessage, _ body: ([UInt8]) throws(WireError) -> Void

@@ -42,7 +42,9 @@ enum SnapshotSaveCommand {
         try EndpointFlags.withClientErrors { () throws(ClientError) in
             try client.begin(Method.snapshot.path, request.encoded(), token: token)
         }
-        let size = try receive(from: client, into: output)
+        let size = try MemberConnection.cancelingOnInterrupt(client) { () throws(CommandError) in
+            try receive(from: client, into: output)
+        }
         try output.finish(byteCount: size)
         return size
     }

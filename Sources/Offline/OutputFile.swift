@@ -14,7 +14,6 @@ package final class OutputFile {
     private let file: any DiskFile
     private let scratch: String
     private let isOfMember: Bool
-    private let cleanup: SignalCleanup?
     private var isFinished = false
 
     package static let unfinishedSuffix = ".part"
@@ -35,7 +34,7 @@ package final class OutputFile {
         let stem = nameBytes <= NAME_MAX ? path : DataDirectory.parent(of: path) + "/martlet"
         let scratch = stem + suffix
         isOfMember = writer != nil
-        cleanup = isOfMember ? nil : SignalCleanup(deleting: scratch)
+        if !isOfMember { SignalCleanup.register(scratch) }
         file = try refusingOnError {
             try disk.remove(scratch)
             return try disk.open(scratch, create: true)
@@ -81,15 +80,25 @@ package final class OutputFile {
         try refusingOnError { try disk.syncDirectory(DataDirectory.parent(of: path)) }
     }
 
+    /// Gives the file its final name.
+    ///
     /// A command never replaces a file that appeared meanwhile. A member does, because members that share a directory
     /// give the same name to backups of the same second and revision.
     private func moveIntoPlace() throws(CommandError) {
         if !isOfMember {
-            if link(scratch, path) == 0 { return try refusingOnError { try disk.remove(scratch) } }
+            // On NFS, link(2) can succeed and still report an error.
+            if link(scratch, path) == 0 || isLinked {
+                unlink(scratch)
+                return
+            }
             // Either the file exists, or the file system has no hard links.
             try Self.checkIsAbsent(path, disk)
         }
         try refusingOnError { try disk.rename(scratch, to: path) }
+    }
+
+    private var isLinked: Bool {
+        FileIdentity(path: path).map { $0 == FileIdentity(path: scratch) } ?? false
     }
 
     private static func checkIsAbsent(_ path: String, _ disk: any Disk) throws(CommandError) {

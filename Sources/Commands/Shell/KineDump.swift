@@ -48,6 +48,16 @@ enum KineDump {
         }
     }
 
+    private static func checkMayReplace(_ name: String) throws(CommandError) {
+        guard mayReplace(name + "-wal", if: { _ in false }),
+            mayReplace(name, if: { isDump(header: $0) && hasOnlyKineTable(name) })
+        else {
+            throw .refused(
+                "\(name) or its -wal file exists, and is not a dump or has added tables: choose another name"
+            )
+        }
+    }
+
     /// Writes the dump, and an empty "-wal" file beside it.
     static func write(_ name: String, from endpoints: EndpointFlags) throws(CommandError) {
         // A member's files can be empty, and `mayReplace` accepts empty files for the sake of mktemp(1).
@@ -56,13 +66,7 @@ enum KineDump {
                 "\(name) is inside a member's data or WAL directory, \(folder): choose a path outside it"
             )
         }
-        guard mayReplace(name + "-wal", if: { _ in false }),
-            mayReplace(name, if: { isDump(header: $0) && hasOnlyKineTable(name) })
-        else {
-            throw .refused(
-                "\(name) or its -wal file exists, and is not a dump or has added tables: choose another name"
-            )
-        }
+        try checkMayReplace(name)
         // A new directory holds the temporary files, so that none of them replaces a file of the user.
         var template = Array("\(name).XXXXXX".utf8CString)
         guard
@@ -71,6 +75,7 @@ enum KineDump {
             })
         else { throw .refused("\(name): \(String(cString: strerror(errno)))") }
         let (store, dump) = (folder + "/store", folder + "/dump")
+        for path in [folder, store, dump] { SignalCleanup.register(path) }
         defer {
             for path in [store, dump] { unlink(path) }
             rmdir(folder)
@@ -93,10 +98,12 @@ enum KineDump {
                 "a revision changed several keys, which the kine table cannot represent: use \"martlet snapshot save\""
             )
         }
+        try checkMayReplace(name)
         // SQLite would apply a leftover WAL to the new file.
         unlink(name + "-wal")
         guard rename(dump, name) == 0, close(creat(name + "-wal", 0o600)) == 0 else {
             throw .refused("\(name): \(String(cString: strerror(errno)))")
         }
+        try refusingOnError { try PosixDisk().syncDirectory(folder + "/..") }
     }
 }
