@@ -74,5 +74,17 @@ package struct SnapshotFile {
                     + "corrupt. Use another backup")
         }
         progress.finish()
+        if kind == .martlet { try checkHasNoJournal() }
+    }
+
+    /// SQLite would apply a journal that an earlier file of this name left behind, and then read that file's data.
+    private func checkHasNoJournal() throws(CommandError) {
+        let database = Paths.resolved(file.reopeningPath) ?? path
+        for journal in [database + "-wal", database + "-journal"] {
+            guard InputFile.isFile(journal), try InputFile(journal).byteCount > 0 else { continue }
+            throw .refused(
+                "\(journal) is not part of the snapshot, but SQLite would apply it: move it away, or rename the snapshot"
+            )
+        }
     }
 }

@@ -5,7 +5,9 @@ Belongs here: files beside the target, concurrent writers, signals. Never here: 
 
 import os
 import signal
+import sqlite3
 import subprocess
+from contextlib import closing
 
 import pytest
 
@@ -70,3 +72,20 @@ def test_names_of_extreme_lengths(server, tmp_path):
     longest = tmp_path / ("é" * 126 + ".db")
     martlet("snapshot", "save", longest, f"--endpoints={server.endpoint}")
     assert list(tmp_path.iterdir()) == [longest]
+
+
+def test_the_wal_of_an_earlier_file_is_not_applied_to_a_snapshot(server, tmp_path):
+    target, wal = tmp_path / "out.db", tmp_path / "out.db-wal"
+    martlet("snapshot", "save", target, f"--endpoints={server.endpoint}")
+    with closing(sqlite3.connect(target)) as database:
+        database.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t(a); VACUUM")
+        stale = wal.read_bytes()
+    target.unlink()
+    wal.write_bytes(stale)
+    martlet("snapshot", "save", target, f"--endpoints={server.endpoint}")
+    (tmp_path / "latest").symlink_to(target)
+    for name in (target, tmp_path / "latest"):
+        refused("snapshot", "status", name, saying="out.db-wal is not part of the snapshot")
+        refused("export", name, f"--output={tmp_path / 'exported'}", saying="out.db-wal is not part of the snapshot")
+    wal.unlink()
+    martlet("snapshot", "status", target)
