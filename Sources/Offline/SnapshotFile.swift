@@ -83,7 +83,7 @@ package struct SnapshotFile {
         for journal in [database + "-wal", database + "-journal"] {
             guard InputFile.isFile(journal), try InputFile(journal).byteCount > 0 else { continue }
             throw .refused(
-                "\(journal) is not part of the snapshot, but SQLite would apply it: move it away, or rename the snapshot"
+                "\(journal) is not part of the snapshot, but SQLite would apply it: move it away or rename the snapshot"
             )
         }
     }

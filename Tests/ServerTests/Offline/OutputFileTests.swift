@@ -13,15 +13,15 @@ import Testing
     func sameName(isMember: Bool) throws {
         let folder = NSTemporaryDirectory() + "/martlet-output-\(UUID())"
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
-        defer { try? FileManager.default.removeItem(atPath: folder) }
         let path = folder + "/out"
         let first = try OutputFile(path, disk: PosixDisk(), writer: isMember ? 1 : nil)
         let second = try OutputFile(path, disk: PosixDisk(), writer: isMember ? 2 : nil)
         try first.write([1], at: 0)
         try second.write([2], at: 0)
         try first.finish(byteCount: 1, hasChecksum: false)
-        let didFinish = (try? second.finish(byteCount: 1, hasChecksum: false)) != nil
-        #expect(didFinish == isMember)
+        let finish = { try second.finish(byteCount: 1, hasChecksum: false) }
+        if isMember { try finish() } else { #expect(throws: CommandError.self) { try finish() } }
         #expect(try InputFile.contents(of: path, bytesMax: 2) == [isMember ? 2 : 1])
+        try FileManager.default.removeItem(atPath: folder)
     }
 }
