@@ -21,7 +21,7 @@ enum ImportCommand {
                 SOURCE can also be another Kubernetes datastore: the storage directory of a stopped k8s-dqlite (pass
                 those of all nodes, and the newest is used), a state.db of k3s or kine, the output of .dump in the
                 dqlite shell, or a "microk8s dbctl backup" archive. Revisions and leases are kept, except from a
-                dbctl archive, which has neither.
+                dbctl archive, which has neither. For a k3s server with embedded etcd, SOURCE is server/db/etcd.
                 For a multi-member cluster, run the command for each member with the same source and
                 --initial-cluster, and with that member's --name and --initial-advertise-peer-urls.
                 """,
@@ -71,6 +71,9 @@ enum ImportCommand {
                 .copy(into: builder)
         }
         if let note = v2Outcome.note { Console.warn("martlet: \(note)") }
+        if K3sEmbeddedEtcd.isDataDirectory(source) {
+            Console.printLine(KineNextSteps.afterEmbeddedEtcd.text)
+        }
     }
 
     /// - Parameter hasBump: whether --bump-revision was given, which overrides the automatic bump.

@@ -69,6 +69,7 @@ package final class KineSource {
         }
         try checkMainFileGiven(of: paths[0])
         let file = databasePath(paths[0])
+        try K3sEmbeddedEtcd.checkNotSuperseded(file, disk: disk)
         guard InputFile.isFile(file) else { return nil }
         if MicroK8sBackup.recognizes(try firstBlock(file)) {
             let decompressed = try InputFile.decompressed(file)

@@ -34,7 +34,19 @@ struct K8sDqliteStart {
         // Install the guard at every start, because directories of earlier releases lack it. Do it last, so that a
         // refused start does not block k8s-dqlite.
         startGuard.install(logger: logger)
+        warnOfOpenPorts()
         return prepared
+    }
+
+    /// Warns of a TCP address in `--listen`, which is the default, because it has no TLS and no file permissions.
+    private func warnOfOpenPorts() {
+        for url in configuration.listenClientURLs where url.scheme == .http {
+            logger.warning(
+                """
+                without authentication, anyone who can reach this port, including local users and pods on the \
+                host's network, can read and write all data: use --listen=unix://PATH
+                """, metadata: ["url": "\(url)"])
+        }
     }
 
     private func prepare() throws(NodeError) -> Configuration {
