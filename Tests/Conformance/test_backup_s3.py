@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from client import Client
-from cluster import wait_until
+from cluster import Cluster, wait_until
 from migration import martlet, restore_flags
 from s3 import Bucket
 from server import Server
@@ -20,12 +20,18 @@ pytestmark = pytest.mark.martlet
 KEY, SECRET = "AKIDEXAMPLE", "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"
 
 
+def variables_for(bucket: Bucket) -> dict[str, str]:
+    return {"AWS_ENDPOINT_URL_S3": bucket.url, "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET,
+            "AWS_REGION": "eu-central-1"}
+
+
+def flags_for(folder: Path, interval: str) -> tuple[str, ...]:
+    return (f"--martlet-backup-dir={folder}", f"--martlet-backup-interval={interval}",
+            "--martlet-backup-bytes-per-second=0", "--martlet-backup-s3=s3://backups/etcd main/a+b")
+
+
 def server_for(bucket: Bucket, folder: Path, interval: str = "1h", **variables: str) -> Server:
-    environment = {"AWS_ENDPOINT_URL_S3": bucket.url, "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET,
-                   "AWS_REGION": "eu-central-1", **variables}
-    return Server([f"--martlet-backup-dir={folder}", f"--martlet-backup-interval={interval}",
-                   "--martlet-backup-bytes-per-second=0", "--martlet-backup-s3=s3://backups/etcd main/a+b"],
-                  environment=environment, start=False)
+    return Server(flags_for(folder, interval), environment=variables_for(bucket) | variables, start=False)
 
 
 def copies(bucket: Bucket) -> dict[str, bytes]:
@@ -68,6 +74,30 @@ def test_a_restart_copies_what_is_missing_and_nothing_twice(tmp_path: Path) -> N
         bucket.objects.clear()
         server.start()
         wait_until(lambda: copies(bucket), "the copy that was lost")
+
+
+@pytest.mark.cluster
+def test_a_member_without_a_quorum_uploads_the_backup_with_the_highest_revision(tmp_path: Path) -> None:
+    with Bucket(KEY, SECRET) as bucket, Cluster(2, flags=flags_for(tmp_path, "1s"), start=False) as cluster:
+        bucket.is_down = True
+        for member in cluster.members:
+            member.environment = variables_for(bucket)
+            member.start(wait=False)
+        cluster.wait_agreed(cluster.members)
+        survivor = cluster.members[0]
+        revision = cluster.client(survivor).put(b"/a").header.revision
+        wait_until(lambda: list(tmp_path.glob(f"*Z-{revision}-*.db")), "a backup of the write")
+        for member in cluster.members:
+            member.kill()
+        best = max(tmp_path.glob("*.db"))
+        # A member that lags behind writes a later file with an earlier revision.
+        _, cluster_id, _, _, ending = best.name.split("-")
+        (tmp_path / f"martlet-{cluster_id}-29990101T000000Z-{revision - 1}-{ending}").write_bytes(b"stale")
+        bucket.is_down = False
+        survivor.start(wait=False)
+        wait_until(lambda: best.name in copies(bucket), "the upload")
+        assert copies(bucket)[best.name] == best.read_bytes() and b"stale" not in copies(bucket).values()
+        assert "DELETE" not in {method for method, _ in bucket.requests}
 
 
 def test_a_copy_that_fails_is_told_with_the_reason_of_the_server(tmp_path: Path) -> None:

@@ -15,8 +15,8 @@ internal import Synchronization
 /// The thread can block forever, for example on a network file system whose server is down. Other threads can therefore
 /// release its pinned pages (`abortIfTooSlow`) and shut down without it (`stop`).
 final class BackupScheduler: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner; `due`, `wasWriter` and `pendingUpload` to the thread;
-    // `monitor` guards the properties marked "Monitor".
+    // @unchecked Sendable: `thread` belongs to the owner; `due`, `wasWriter`, `pendingUpload` and `cutOffPolls` to the
+    // thread; `monitor` guards the properties marked "Monitor".
     private let settings: BackupSettings
     private let writer: BackupWriter
     private let metrics: BackupMetrics
@@ -31,6 +31,8 @@ final class BackupScheduler: @unchecked Sendable {
     private var wasWriter = false
     /// The newest backup found in the directory, to be uploaded once this member is the designated writer.
     private var pendingUpload: BackupName?
+    /// The consecutive polls at which this member was neither the designated writer nor up to date with a leader.
+    private var cutOffPolls = 0
     /// Triggered when the thread exits.
     private let ended = StopSignal()
     private let monitor = Monitor()
@@ -50,6 +52,8 @@ final class BackupScheduler: @unchecked Sendable {
     /// A backup that has made no progress for this long counts as stuck.
     private static let stuckNanoseconds: UInt64 = 30_000_000_000
     private static let pollNanoseconds: UInt64 = 1_000_000_000
+    /// The polls between two searches of a cut-off member for a backup to upload; an ordinary election is shorter.
+    private static let cutOffSearchPolls = 5
     /// The maximum delay before a failed backup is retried.
     private static let retryNanoseconds: UInt64 = 60_000_000_000
 
@@ -155,7 +159,8 @@ final class BackupScheduler: @unchecked Sendable {
         // The previous writer may have made backups in the same directory.
         if isWriter, !wasWriter { due = nextDue() }
         wasWriter = isWriter
-        guard isWriter else { return }
+        cutOffPolls = !isWriter && mayBeStale() ? cutOffPolls + 1 : 0
+        guard isWriter else { return uploadIfCutOff() }
         if let name = pendingUpload.take() { uploader?.note(name) }
         guard MonotonicClock.nanoseconds >= due else { return }
         // Repeated backups of a stale state would displace newer data, but a survivor's last writes are worth one.
@@ -165,6 +170,17 @@ final class BackupScheduler: @unchecked Sendable {
         }
         let pause = makeBackup() ? interval : min(interval, Self.retryNanoseconds)
         due = MonotonicClock.nanoseconds + pause
+    }
+
+    /// Uploads the directory's best backup while no leader can be relied on to upload it, or a later one.
+    ///
+    /// Any number of members may do so, however stale they are: an object is named after its backup's time and
+    /// revision, and an upload deletes nothing.
+    private func uploadIfCutOff() {
+        guard let uploader, cutOffPolls > 0, cutOffPolls.isMultiple(of: Self.cutOffSearchPolls),
+            let name = writer.furthestBackup
+        else { return }
+        uploader.note(name)
     }
 
     /// Derives the next due time from the newest backup, so that a restart does not reset the interval.

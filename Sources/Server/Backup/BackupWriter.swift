@@ -205,6 +205,15 @@ struct BackupWriter {
         }
     }
 
+    /// The newest of the backups with the highest revision; nil if there is none, or if the directory is unreadable.
+    var furthestBackup: BackupName? {
+        do throws(BackupError) {
+            return try existing().max { ($0.revision, $0.time) < ($1.revision, $1.time) }
+        } catch {
+            return nil
+        }
+    }
+
     /// The backups of this cluster, oldest first.
     func existing() throws(BackupError) -> [BackupName] {
         let current = try currentName()
