@@ -32,6 +32,8 @@ int process_open_executable(const char *path) {
   return moved;
 }
 
+int process_open_pipe(int *ends) { return (int)syscall(SYS_pipe2, ends, O_CLOEXEC); }
+
 int process_spawn(int executable, int stream, char *const *arguments, char *const *environment) {
   const int empty_path = 0x1000;  // AT_EMPTY_PATH
   const rlim_t closed_max = 1 << 20;

@@ -151,6 +151,8 @@ USED = {
     "default profile variable": (f"[default]\n{key('d')}", BASE, {"AWS_DEFAULT_PROFILE": "base"}, "base"),
     "credentials before process": (f"[default]\n{PROCESS}", f"[default]\n{key('file')}", {}, "file"),
     "process before config": (f"[default]\n{key('config')}{PROCESS}", "", {}, "process"),
+    "process opens its output": ("[default]\ncredential_process = dd if=$home/process of=/dev/stdout\n", "", {},
+                                 "process"),
     "continued line": ("[default]\ncredential_process = cat\n  $home/process\n", "", {}, "process"),
     "continued argument": ("[default]\ncredential_process = env\n  role=backup cat $home/process\n", "", {}, "process"),
     "web identity before key": ("", f"[default]\n{key('file')}", WEB_VARIABLES, "token+pod"),

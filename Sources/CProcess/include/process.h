@@ -11,6 +11,9 @@ const char *process_explicit_loader(void);
 /// Opens an executable, which need not be readable, as a descriptor above the standard streams; -1 with errno.
 int process_open_executable(const char *path);
 
+/// Creates a pipe whose ends are closed on exec; returns 0, or -1 with errno. Swift's Glibc lacks pipe2.
+int process_open_pipe(int *ends);
+
 /// Starts `executable` with `stream` as its descriptor 0 and no other; returns the process id, or -1 with errno.
 ///
 /// Both descriptors must be above 1. posix_spawn cannot execute a descriptor, and fork would copy the page tables of

@@ -42,10 +42,10 @@ enum CredentialProcess {
         guard shell >= 0 else { throw failure() }
         defer { close(shell) }
         var ends: [Int32] = [-1, -1]
-        let type = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
-        guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { throw failure() }
+        // Unlike a socket, a pipe can be opened as /dev/stdout.
+        guard process_open_pipe(&ends) == 0 else { throw failure() }
         defer { close(ends[1]) }
-        // The child inherits the socket as standard input, so the script redirects standard output to it.
+        // The child inherits the pipe as descriptor 0, so the script redirects standard output to it.
         let script = "exec >&0 </dev/null 2>/dev/null; \(command)"
         let words: [String] = ["sh", "-c", script]
         let arguments = words.map { strdup($0) } + [nil]
