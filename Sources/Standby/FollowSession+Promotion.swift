@@ -31,7 +31,7 @@ extension FollowSession {
                 "the source is itself a standby: promote that one, and then switch from it")
         }
         let status: SourceStatus = try source.call(.status)
-        guard !status.errors.contains(where: { $0.contains("CORRUPT") }) else {
+        guard !status.hasCorruptAlarm else {
             return task.refused(
                 "the source has a CORRUPT alarm, so the standby may have copied a corrupt member")
         }

@@ -102,10 +102,18 @@ struct SourceNames: FieldMessage {
 }
 
 struct SourceStatus: FieldMessage {
-    /// Includes a line for each alarm.
-    var errors: [String] = []
+    /// Includes a line for each alarm, in protobuf's text format: "memberID:1 alarm:CORRUPT".
+    private var errors: [String] = []
 
     static var empty: Self { Self() }
+
+    var hasCorruptAlarm: Bool {
+        errors.contains { line in
+            // The spacing differs between releases of etcd.
+            let words = line.split { $0 == ":" || $0.isWhitespace }
+            return zip(words, words.dropFirst()).contains { $0 == "alarm" && $1 == "CORRUPT" }
+        }
+    }
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
         try fields.field(8, &errors)

@@ -79,9 +79,16 @@ extension MemoryBudget {
 }
 
 extension RPCStatus {
-    /// Compares only the texts, because the codes differ between releases of etcd.
+    /// The error that this status stands for.
+    ///
+    /// Only the text identifies it, because the codes differ between releases of etcd. A reason follows `readOnly`.
+    private var etcdError: EtcdError? {
+        message.hasPrefix("\(EtcdError.readOnly.rawValue): ")
+            ? .readOnly : EtcdError(rawValue: message)
+    }
+
     func isAny(of errors: EtcdError...) -> Bool {
-        errors.contains { message.hasPrefix($0.rawValue) }
+        etcdError.map { errors.contains($0) } ?? false
     }
 }
 

@@ -637,3 +637,13 @@ def test_the_leader_makes_the_backups_of_a_cluster(tmp_path: Path) -> None:
         cluster.wait_agreed([m for m in cluster.members if m is not old])
         count = len(backups(folder))
         wait_for(lambda: len(backups(folder)) > count, "a backup by the next leader")
+
+
+@pytest.mark.cluster
+def test_export_warns_of_other_members_in_the_words_that_the_package_looks_for(tmp_path: Path) -> None:
+    """Without them, removing martlet-etcd would turn one member of a cluster into a single node."""
+    with Cluster(2) as cluster:
+        for member in cluster.members:
+            member.stop()
+        said = martlet("export", cluster.members[0].data_dir, f"--output={tmp_path / 'db'}")
+        assert " is one of 2 members" in said.stderr

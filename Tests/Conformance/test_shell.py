@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from auth import ROOT_PASSWORD, guarded
-from client import Client
+from client import Client, op_put
 from cluster import STEADY, Cluster, wait_until
 from migration import martlet, refused
 from server import Server, binary
@@ -135,6 +135,12 @@ def test_dump_recognizes_a_folder_of_a_member_without_its_parent(server, tmp_pat
         (tmp_path / name).touch()
     refused_dump(server, tmp_path / files[0], "is inside a member's data or WAL directory")
     assert (tmp_path / files[0]).stat().st_size == 0
+
+
+def test_dump_explains_that_kine_has_one_key_per_revision(tmp_path):
+    with Server() as own, Client(own.endpoint) as client:
+        client.txn(success=[op_put(b"a"), op_put(b"b")])
+        refused_dump(own, tmp_path / "k8s", "a revision changed several keys")
 
 
 def test_dump_keeps_an_earlier_dump_with_added_tables(server, tmp_path):

@@ -99,6 +99,17 @@ def test_a_deletion_is_found_undone_and_redone(tmp_path):
         assert [file.name[:13] for file in (tmp_path / "tmp").iterdir()] == ["martlet-undo-"] * 3
 
 
+def test_values_beyond_a_lowered_request_limit_are_skipped(tmp_path):
+    """etcd's limit refuses the one, and gRPC's higher limit the other."""
+    with serving(tmp_path / "data") as (_, client):
+        before = fill(client, {b"/app/large": b"x" * 50_000, b"/app/huge": b"x" * 1_000_000, b"/app/small": b"x"})
+        wipe(client)
+    with serving(tmp_path / "data", flags=("--max-request-bytes=10000",)) as (server, client):
+        undone = run(server, "undo", "/app/", f"--to={before}", "--yes", status=1)
+        assert (undone.stdout + undone.stderr).count("larger than --max-request-bytes allows") == 2
+        assert contents(client) == {b"/app/small": b"x"}
+
+
 def test_times_are_local_and_the_history_view_has_them(monkeypatch):
     with serving() as (server, client):
         before = fill(client)

@@ -101,9 +101,7 @@ final class UndoExecution {
                 } else {
                     skip(step, because: .leaseEnded)
                 }
-            case .failure(.refused(let status))
-            where status == EtcdError.requestTooLarge.status
-                || status.message.contains("larger than max"):
+            case .failure(.refused(let status)) where status.isMessageTooLarge:
                 skip(step, because: .tooLarge)
             case .failure(let error):
                 if error == .refused(EtcdError.permissionDenied.status) {
@@ -179,5 +177,20 @@ final class UndoExecution {
         plan.header.skippedCount += 1
         unwritten.append((step, reason))
         report.addSkipped(step, because: reason)
+    }
+}
+
+extension RPCStatus {
+    /// The fixed part of grpc-go's errors for its size limits, which have no code of their own and end with the sizes.
+    private static let sizeLimitTexts = [
+        "grpc: received message larger than max",
+        "grpc: received message after decompression larger than max",
+        "grpc: trying to send message larger than max", "trying to send message larger than max",
+    ]
+
+    /// Whether a request or its response exceeds a limit of the server, so that no retry can succeed.
+    fileprivate var isMessageTooLarge: Bool {
+        self == EtcdError.requestTooLarge.status
+            || code == .resourceExhausted && Self.sizeLimitTexts.contains { message.hasPrefix($0) }
     }
 }

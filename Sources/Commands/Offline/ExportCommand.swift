@@ -180,6 +180,8 @@ enum ExportCommand {
     }
 
     /// Warns that the other members of the cluster may have acknowledged later writes.
+    ///
+    /// Keep the words "is one of N members": installed versions of martlet-etcd look for them before a removal.
     private static func warnIfMultiMember(
         _ store: StoppedStore, at path: String
     ) throws(CommandError) {

@@ -1,6 +1,7 @@
 // ScaleClient.swift: the two ways in which `martlet scale` reaches a cluster: as a member, or as its administrator.
 // Belongs here: the requests and their retries. Never here: which members leave (ScalePlan.swift).
 
+internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
@@ -8,6 +9,7 @@ internal import Machine
 internal import Member
 internal import Offline
 internal import Storage
+internal import Transport
 
 protocol ScaleClient {
     func unavailableMembers(among members: [MemberRow]) throws(CommandError) -> [UInt64]
@@ -47,10 +49,29 @@ final class AdministratorScaleClient: ScaleClient {
 
     /// A member that does not respond within this time counts as down.
     private static let pollNanoseconds: UInt64 = 5_000_000_000
-    /// Errors that no retry resolves.
-    private static let finalErrors = [
-        "permission denied", "user name", "authentication failed", "--martlet-members",
-    ]
+    private static let callMilliseconds = 10_000
+
+    /// Why a call failed at every endpoint.
+    private struct Failure: Error {
+        /// For display only.
+        let reason: String
+        /// The statuses of the members that responded.
+        let statuses: [RPCStatus]
+
+        var isUnimplemented: Bool { statuses.contains { $0.code == .unimplemented } }
+
+        /// Whether no retry can succeed.
+        var isFinal: Bool {
+            statuses.contains { status in
+                // Martlet's own preconditions, such as --martlet-members on all members, need an operator.
+                guard let error = EtcdError(rawValue: status.message) else {
+                    return status.code == .failedPrecondition
+                }
+                return [.permissionDenied, .userNameEmpty, .userNotFound, .authenticationFailed]
+                    .contains(error)
+            }
+        }
+    }
 
     init(_ flags: CommandFlags) throws(CommandError) {
         endpoints = try EndpointFlags(flags)
@@ -82,12 +103,12 @@ final class AdministratorScaleClient: ScaleClient {
     }
 
     func remove(_ member: MemberRow, among members: [MemberRow]) -> String {
-        do throws(CommandError) {
+        do throws(Failure) {
             let _: BootstrapResponse = try call(
                 .memberRemove, MemberRemoveRequest.with { $0.id = member.id })
             return "it is still listed"
         } catch {
-            return "\(error)"
+            return error.reason
         }
     }
 
@@ -95,16 +116,16 @@ final class AdministratorScaleClient: ScaleClient {
         -> DeclareMembersResponse
     {
         while true {
-            do throws(CommandError) {
+            do throws(Failure) {
                 return try call(.scale, request)
             } catch {
-                guard !"\(error)".contains("unknown service") else {
+                guard !error.isUnimplemented else {
                     throw .refused(
                         "a member runs an older release: upgrade it, or run this on a member's host"
                     )
                 }
-                if Self.finalErrors.contains(where: { "\(error)".contains($0) }) { throw error }
-                try pause(because: "\(error)")
+                if error.isFinal { throw .refused(error.reason) }
+                try pause(because: error.reason)
             }
         }
     }
@@ -116,19 +137,29 @@ final class AdministratorScaleClient: ScaleClient {
 
     /// Tries each endpoint, because a member that accepts connections may still have no leader.
     private func call<Response: WireDecodable>(_ method: Method, _ request: some WireMessage)
-        throws(CommandError) -> Response
+        throws(Failure) -> Response
     {
-        var reasons: [String] = []
+        var (reasons, statuses) = ([String](), [RPCStatus]())
         for url in urls {
             do throws(CommandError) {
-                let response: Response = try MemberConnection(endpoints.only(url)).call(
-                    method, request)
+                let response = try EndpointFlags.withClientErrors {
+                    () throws(ClientError) -> Response in
+                    do throws(ClientError) {
+                        let client = try GRPCClient(to: endpoints.target(url))
+                        return try client.call(
+                            method, request.encoded(), token: try endpoints.logIn(client, at: url),
+                            timeoutMilliseconds: Self.callMilliseconds)
+                    } catch {
+                        if case .refused(let status) = error { statuses.append(status) }
+                        throw error
+                    }
+                }
                 urls = [url] + urls.filter { $0 != url }
                 return response
             } catch {
                 if !reasons.contains("\(error)") { reasons.append("\(error)") }
             }
         }
-        throw .refused(reasons.joined(separator: "; "))
+        throw Failure(reason: reasons.joined(separator: "; "), statuses: statuses)
     }
 }

@@ -19,6 +19,9 @@ enum KineDump {
         "CREATE UNIQUE INDEX kine_name_index ON kine(name, id DESC, deleted)",
     ]
 
+    /// SQLITE_CONSTRAINT_PRIMARYKEY, a macro that Swift does not import.
+    private static let primaryKeyViolation: Int32 = 19 | 6 << 8
+
     /// Whether the path is unused, or a regular file that is empty or whose first bytes satisfy `isExpendable`.
     private static func mayReplace(_ path: String, if isExpendable: ([UInt8]) -> Bool) -> Bool {
         var status = stat()
@@ -93,7 +96,9 @@ enum KineDump {
             for statement in statements { try connection.execute(statement) }
         } catch {
             // The revision is the kine table's primary key.
-            guard "\(error)".contains("UNIQUE") else { throw .store(error, directory: name) }
+            guard case .sqlite(let code, _) = error, code == primaryKeyViolation else {
+                throw .store(error, directory: name)
+            }
             throw .refused(
                 "a revision changed several keys, which the kine table cannot represent: use \"martlet snapshot save\""
             )

@@ -10,11 +10,6 @@ internal import Transport
 
 /// An archive whose files are the objects below a bucket prefix.
 final class S3Archive: ArchiveStore {
-    /// The errors of MinIO and Ceph for a full disk or an exhausted quota.
-    private static let fullCodes = [
-        "XMinioStorageFull", "XMinioAdminBucketQuotaExceeded", "QuotaExceeded",
-    ]
-
     private let bucket: S3Bucket
     private let root: String
     private let stopping: StopSignal
@@ -90,10 +85,11 @@ final class S3Archive: ArchiveStore {
             return try body()
         } catch .stopped {
             throw .stopped
-        } catch .refused(404, let reason, _) where reason.hasPrefix("NoSuchKey") {
+        } catch .refused(let refusal) where refusal.status == 404 && refusal.cause == .missingObject
+        {
             throw .missing(file: location + path)
-        } catch .refused(_, let reason, _) where Self.fullCodes.contains(where: reason.hasPrefix) {
-            throw .full("\(location)\(path): \(ReadableText.line(reason))")
+        } catch .refused(let refusal) where refusal.cause == .full {
+            throw .full("\(location)\(path): \(ReadableText.line(refusal.reason))")
         } catch {
             throw .unavailable("\(location)\(path): \(ReadableText.line("\(error)"))")
         }

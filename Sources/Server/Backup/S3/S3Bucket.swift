@@ -9,34 +9,6 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-enum S3Error: Error, CustomStringConvertible {
-    case connection(ClientError)
-    /// `reason` has the server's error code and message, such as "AccessDenied: Access Denied".
-    case refused(status: Int, reason: String, isTransient: Bool = false)
-    case file(DiskError)
-    /// No access key could be obtained.
-    case credentials(String)
-    case stopped
-
-    var isRetryable: Bool {
-        switch self {
-        case .connection(let error): if case .tls = error { false } else { true }
-        case .refused(_, _, let isTransient): isTransient
-        case .file, .credentials, .stopped: false
-        }
-    }
-
-    var description: String {
-        switch self {
-        case .connection(let error): "\(error)"
-        case .refused(let status, let reason, _): "the server returned status \(status): \(reason)"
-        case .file(let error): "\(error)"
-        case .credentials(let reason): "cannot get credentials: \(reason)"
-        case .stopped: "the member is stopping"
-        }
-    }
-}
-
 /// A client for one prefix in a bucket, with its credentials.
 struct S3Bucket {
     private let target: ClientTarget
@@ -74,7 +46,7 @@ struct S3Bucket {
     func put(_ bytes: [UInt8], as name: String, stopping: StopSignal) throws(S3Error) {
         let response = try sendRequest("PUT", name, body: bytes, stopping: stopping)
         // A response without an ETag did not come from an S3 server.
-        guard response.header("etag") != nil else { throw Self.refusal(response) }
+        guard response.header("etag") != nil else { throw .refused(S3Refusal(response)) }
     }
 
     /// Whether the object exists with the same size as `file`; also false on errors such as denied access.
@@ -100,7 +72,7 @@ struct S3Bucket {
         }
         let initiation = try sendRequest("POST", name, [("uploads", "")], stopping: stopping)
         guard let upload = Self.element("UploadId", of: initiation.body) else {
-            throw .refused(status: initiation.status, reason: "no UploadId in the response")
+            throw .refused(S3Refusal(initiation, lacking: "UploadId"))
         }
         do throws(S3Error) {
             try copyParts(of: file, size, as: name, upload: upload, stopping)
@@ -128,7 +100,7 @@ struct S3Bucket {
             let query = [("partNumber", "\(index + 1)"), ("uploadId", upload)]
             let response = try sendRequest("PUT", name, query, body: bytes, stopping: stopping)
             guard let tag = response.header("etag") else {
-                throw .refused(status: response.status, reason: "no ETag in the response")
+                throw .refused(S3Refusal(response, lacking: "ETag"))
             }
             list += "<Part><PartNumber>\(index + 1)</PartNumber><ETag>\(tag)</ETag></Part>"
             if let bytesPerSecond {
@@ -140,10 +112,10 @@ struct S3Bucket {
             _ = try sendRequest(
                 "POST", name, [("uploadId", upload)], body: Array(list.utf8),
                 expecting: "CompleteMultipartUploadResult", stopping: stopping)
-        } catch .refused(404, let reason, _) {
+        } catch .refused(let refusal) where refusal.status == 404 {
             // An earlier attempt may have completed the upload, and its response was lost.
             if try has(file, as: name, stopping: stopping) { return }
-            throw .refused(status: 404, reason: reason)
+            throw .refused(refusal)
         }
     }
 
@@ -178,9 +150,7 @@ struct S3Bucket {
                 if let result,
                     !String(decoding: response.body, as: UTF8.self).contains("<\(result)")
                 {
-                    throw S3Error.refused(
-                        status: response.status, reason: "no \(result) in the response",
-                        isTransient: true)
+                    throw S3Error.refused(S3Refusal(response, lacking: result, isTransient: true))
                 }
                 return response
             } catch {
@@ -240,8 +210,7 @@ struct S3Bucket {
         // An error that occurs after the status was sent is in the body, except for a GET, whose body is the object.
         let hasError = method != "GET" && Self.element("Code", of: response.body) != nil
         guard (200..<300).contains(response.status), !hasError else {
-            let code = Self.element("Code", of: response.body) ?? ""
-            if Self.staleKeyCodes.contains(code), replacementKey == nil {
+            if S3Refusal(response).cause == .staleKey, replacementKey == nil {
                 // Retry with a fresh key, so that a rotated or revoked key does not fail the whole upload.
                 credentials.invalidate()
                 let fresh = try credentials.key(stopping: stopping)
@@ -252,7 +221,7 @@ struct S3Bucket {
                         replacementKey: fresh, stopping: stopping)
                 }
             }
-            throw Self.refusal(response, note: credentials.reloadNote)
+            throw .refused(S3Refusal(response, note: credentials.reloadNote))
         }
         return response
     }
@@ -260,31 +229,6 @@ struct S3Bucket {
     /// The number of 5 s read timeouts before a request fails; high because assembling many parts is slow.
     private static let timeoutsMax = 60
     private static let shortTimeoutsMax = 3
-    private static let staleKeyCodes = [
-        "ExpiredToken", "InvalidToken", "InvalidAccessKeyId", "TokenRefreshRequired",
-        "SignatureDoesNotMatch",
-    ]
-
-    private static func refusal(_ response: HTTPClient.Response, note: String = "") -> S3Error {
-        var details = ["Code", "Message"].compactMap { element($0, of: response.body) }
-        if let region = response.header("x-amz-bucket-region") {
-            details.append("the bucket is in \(region)")
-        }
-        let reason = details.isEmpty ? "no reason given" : details.joined(separator: ": ")
-        let isTransient =
-            response.status >= 500 || [408, 429].contains(response.status)
-            || transientCodes.contains(element("Code", of: response.body) ?? "")
-        return .refused(
-            status: response.status, reason: String(reason.prefix(reasonLengthMax)) + note,
-            isTransient: isTransient)
-    }
-
-    /// Error codes that are retried regardless of the HTTP status; RequestTimeout comes with status 400.
-    private static let transientCodes = [
-        "InternalError", "RequestTimeout", "ServiceUnavailable", "SlowDown",
-    ]
-
-    private static let reasonLengthMax = 300
 
     /// The text of the first XML element with this name; nil if there is none.
     static func element(_ name: String, of document: [UInt8]) -> String? {
