@@ -146,7 +146,8 @@ enum Limits {
     static let certificateCheckNanoseconds: Int64 = 1_000_000_000
     /// Warnings about an expiring certificate or files that cannot be loaded are repeated daily.
     static let certificateReportNanoseconds: Int64 = 86_400_000_000_000
-    static let acceptBacklog: Int32 = 4_096
+    /// The kernel lowers this to `net.core.somaxconn`, so that this setting decides, as it does for etcd.
+    static let acceptBacklog = Int32.max
     /// How long accepting pauses after running out of file descriptors; ten retries per second are cheap.
     static let acceptPauseNanoseconds: Int64 = 100_000_000
     /// The minimum interval between reports of a shortage of descriptors or call slots, which may last for hours.

@@ -44,7 +44,10 @@ public final class Listener: Sendable {
                 value: .init(
                     low: Limits.channelWaterMarks.low, high: Limits.channelWaterMarks.high)
             )
-            .childChannelInitializer { acceptor.accept($0) }
+            .childChannelInitializer { channel in
+                TCPKeepalive.standard.enable(on: channel)
+                return acceptor.accept(channel)
+            }
         if configuration.limits.hasSmallBuffers {
             bootstrap = bootstrap.childChannelOption(
                 .recvAllocator,
@@ -79,7 +82,6 @@ public final class Listener: Sendable {
                 .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
                 .serverChannelOption(.socketOption(.reusePort), value: reusesPort ? 1 : 0)
                 .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-                .childChannelOption(.socketOption(.so_keepalive), value: 1)
             return try ListeningHost.bind(host, port: port) { try tcp.bind(to: $0).wait() }
         }
     }

@@ -124,6 +124,7 @@ private struct PeerAcceptor: Sendable {
             negotiator.handshakeEnded()
         }
         return channel.eventLoop.makeCompletedFuture {
+            TCPKeepalive.standard.enable(on: channel)
             PeerSockets.limitRetransmissionBackoff(on: channel)
             _ = try PeerSockets.install(
                 negotiator, on: channel, settings: settings, address: address,
