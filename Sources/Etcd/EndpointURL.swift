@@ -1,7 +1,9 @@
 // EndpointURL.swift: the listen and advertise URLs in etcd's flags.
 // Belongs here: the URL grammar, and the extra rule for bind addresses. Never here: opening sockets.
-// Source: etcd 3.5.16, observed: scheme, host:port, no path; a bind host is an IP address or localhost; brackets are
-// allowed around any host, not only IPv6 addresses.
+// Source: etcd 3.7 (types.NewURLs, checkBindURLs, the client's translateEndpoint) and Go's net/url: scheme, host:port,
+// no path; a bind host is an IP address or localhost. As in etcd 3.5.16, brackets are allowed around any host.
+
+internal import Calls
 
 /// One URL of a list such as `--listen-client-urls`.
 package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
@@ -15,7 +17,7 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
     }
 
     package let scheme: Scheme
-    /// The host without IPv6 brackets, or the path of a Unix socket.
+    /// The host without IPv6 brackets and with its zone decoded, or the path of a Unix socket.
     package let host: String
     /// The port; 0 for a Unix socket.
     package let port: Int
@@ -25,15 +27,18 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
     package init(_ text: String) throws(ValueError) {
         let formatError = ValueError(
             expected: "URLs of the form scheme://host:port (http, https, unix or unixs)")
-        guard let colon = text.firstRange(of: "://"),
-            let scheme = Scheme(rawValue: text[..<colon.lowerBound].lowercased())
+        let (name, tail) = text.splitOnce(at: ":")
+        guard let scheme = Scheme(rawValue: name.lowercased()), let tail,
+            tail.hasPrefix(scheme.isUnix ? "/" : "//")
         else { throw formatError }
-        let rest = text[colon.upperBound...]
+        // An absolute path may follow the colon directly, as in unix:/run/etcd.sock.
+        let rest = tail.dropFirst(tail.hasPrefix("//") ? 2 : 0)
         self.scheme = scheme
         description = "\(scheme.rawValue)://\(rest)"
-        guard !rest.isEmpty, rest.allSatisfy({ $0.isASCII && $0 > " " && $0 != "\u{7F}" }) else {
-            throw formatError
-        }
+        // Only a path may contain spaces and characters outside ASCII.
+        guard !rest.isEmpty, rest.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }),
+            rest.prefix(while: { $0 != "/" }).allSatisfy({ $0.isASCII && $0 != " " })
+        else { throw formatError }
         if scheme.isUnix {
             host = String(rest)
             port = 0
@@ -45,6 +50,31 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
         let (parsedHost, parsedPort) = try Self.split(rest, else: formatError)
         host = parsedHost
         port = parsedPort
+    }
+
+    /// Parses a URL that may have whitespace around it.
+    package init(trimming text: some StringProtocol) throws(ValueError) {
+        var trimmed = String(text.drop { $0.isWhitespace })
+        while trimmed.last?.isWhitespace == true { trimmed.removeLast() }
+        try self.init(trimmed)
+    }
+
+    /// Parses a server's address in the forms that etcd's client accepts.
+    ///
+    /// The scheme is optional, the path of an HTTP URL is ignored, and `unix:PATH` names a socket.
+    package init(endpoint text: String, defaultScheme: Scheme) throws(ValueError) {
+        let (name, tail) = text.splitOnce(at: ":")
+        let isUnix = Scheme(rawValue: name.lowercased())?.isUnix == true
+        let url: String
+        if let tail, tail.hasPrefix("//") {
+            url = isUnix ? text : "\(name)://\(tail.dropFirst(2).prefix { $0 != "/" })"
+        } else if let tail, isUnix, UInt16(tail) == nil {
+            // With a port instead of a path, as in unix:2379, the name is that of a host.
+            url = "\(name)://\(tail)"
+        } else {
+            url = "\(defaultScheme.rawValue)://\(text)"
+        }
+        try self.init(url)
     }
 
     /// Builds a URL from a host name or address that the caller has validated.
@@ -67,13 +97,27 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
             throw ValueError(expected: "a port between 0 and 65535 after the host")
         }
         if host.hasPrefix("["), host.hasSuffix("]") {
-            host = host.dropFirst().dropLast()
+            host = decodingZone(of: host.dropFirst().dropLast())
             let isPlain = !host.isEmpty && !host.contains { ":[]%".contains($0) }
             guard isPlain || IPAddressText.isV6(host) else { throw formatError }
         } else if host.contains(":") {
             throw ValueError(expected: "an IPv6 address in brackets, as in http://[::1]:2379")
         }
         return (String(host), Int(port))
+    }
+
+    /// Decodes the zone of an IPv6 address, which a URL introduces with `%25` (RFC 6874).
+    ///
+    /// A zone after a plain `%` is accepted too, so a number such as `%253` is the interface index 253, not 3.
+    private static func decodingZone(of address: Substring) -> Substring {
+        let zone = address.drop { $0 != "%" }
+        guard zone.hasPrefix("%25"), !zone.dropFirst().allSatisfy(\.isNumber) else {
+            return address
+        }
+        let decoded = PercentDecoding(ArraySlice(address.utf8), plusIsSpace: false)
+        guard decoded.firstMalformed == nil, decoded.bytes.allSatisfy({ $0 > 0x20 && $0 < 0x7F })
+        else { return address }
+        return Substring(String(decoding: decoded.bytes, as: UTF8.self))
     }
 
     /// The host that a certificate must name; for a Unix socket named `host:port`, the part before the port.
@@ -89,12 +133,10 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
 
     /// Parses a comma-separated list, dropping duplicates and whitespace; blank text yields an empty list.
     package static func list(_ text: String) throws(ValueError) -> [EndpointURL] {
+        guard !text.allSatisfy(\.isWhitespace) else { return [] }
         var urls: [EndpointURL] = []
         for item in text.split(separator: ",", omittingEmptySubsequences: false) {
-            var trimmed = item.drop { $0.isWhitespace }
-            while trimmed.last?.isWhitespace == true { trimmed = trimmed.dropLast() }
-            if trimmed.isEmpty, text.allSatisfy(\.isWhitespace) { continue }
-            let url = try EndpointURL(String(trimmed))
+            let url = try EndpointURL(trimming: item)
             if !urls.contains(url) { urls.append(url) }
         }
         return urls

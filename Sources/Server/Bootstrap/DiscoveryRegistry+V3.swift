@@ -25,12 +25,11 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         tls.keyFile = settings.keyFile
         tls.skipsVerification = settings.insecureSkipTLSVerify
         let hasFiles = !settings.trustedCAFile.isEmpty || !settings.certFile.isEmpty
-        let scheme = hasFiles || !settings.insecureTransport ? "https" : "http"
+        let scheme: EndpointURL.Scheme = hasFiles || !settings.insecureTransport ? .https : .http
         var targets: [ClientTarget] = []
         for text in settings.endpoints {
-            let full = text.contains("://") ? text : "\(scheme)://\(text)"
             do throws(ValueError) {
-                let url = try EndpointURL(full)
+                let url = try EndpointURL(endpoint: text, defaultScheme: scheme)
                 targets.append(
                     ClientTarget(
                         host: url.host, port: url.scheme.isUnix ? nil : url.port,

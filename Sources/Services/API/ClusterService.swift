@@ -102,7 +102,7 @@ final class ClusterService {
             for text in texts {
                 // Reject commas: URLs are also passed as comma-separated lists, where this one would be read as two.
                 guard !text.contains(",") else { throw ValueError(expected: "one URL") }
-                urls.insert(try EndpointURL(text).description)
+                urls.insert(try EndpointURL(trimming: text).description)
             }
             let sorted = urls.sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
             guard ClusterLimits.allow(urls: sorted) else { throw ValueError(expected: "less") }

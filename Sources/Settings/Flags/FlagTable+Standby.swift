@@ -44,8 +44,7 @@ extension FlagTable {
                     configuration.standby.caFile.isEmpty && configuration.standby.certFile.isEmpty
                 configuration.standby.endpoints = try MemberSeeds.words(of: text).map {
                     (word) throws(ValueError) in
-                    try EndpointURL(
-                        word.contains("://") ? word : "\(isPlain ? "http" : "https")://\(word)")
+                    try EndpointURL(endpoint: word, defaultScheme: isPlain ? .http : .https)
                 }
             },
             "Client URLs of an etcd or Martlet cluster. A new cluster becomes a read-only standby of this source."

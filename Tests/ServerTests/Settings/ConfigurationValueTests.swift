@@ -43,6 +43,9 @@ import Transport
             ("http://127.0.0.1:2379", "127.0.0.1", 2379), ("https://[::1]:0", "::1", 0),
             ("HTTP://localhost:65535", "localhost", 65535), ("http://0.0.0.0:1", "0.0.0.0", 1),
             ("http://[fe80::1%eth0]:2379", "fe80::1%eth0", 2379),
+            ("http://[fe80::1%25eth0]:2379", "fe80::1%eth0", 2379),
+            ("http://[fe80::1%25e%74h0]:2379", "fe80::1%eth0", 2379),
+            ("http://[fe80::1%253]:2379", "fe80::1%253", 2379),
             ("unix:///run/m.sock", "/run/m.sock", 0),
             ("http://[::ffff:10.0.0.1]:80", "::ffff:10.0.0.1", 80),
             ("unixs://localhost:2379", "localhost:2379", 0),
@@ -80,6 +83,18 @@ import Transport
         let empty = try loadConfiguration("--listen-client-urls=", "--advertise-client-urls=")
         #expect(empty.configuration.listenClientURLs.map(\.port) == [2379])
         #expect(empty.configuration.advertiseClientURLs.map(\.port) == [2379])
+    }
+
+    @Test(
+        "URLs: endpoints have the forms of etcd's client",
+        arguments: [
+            ("a:1", "https://a:1"), ("[::1]:1", "https://[::1]:1"), ("http://a:1/", "http://a:1"),
+            ("unix:s", "unix://s"), ("unixs:/run/s", "unixs:///run/s"),
+            ("unix:2379", "https://unix:2379"),
+        ])
+    func endpoints(text: String, url: String) throws {
+        let parsed = try EndpointURL(endpoint: text, defaultScheme: .https)
+        #expect(parsed.description == url)
     }
 
     @Test("check: listen-client-urls needs advertise-client-urls")
