@@ -36,27 +36,24 @@ final class LeaseChecker: Checker {
         return live.contains { $0.isKeptAlive } ? live.filter { $0.isKeptAlive } : live.suffix(1)
     }
 
-    var expectation: Expectation? {
-        for lease in leases {
-            if lease.needsReplacement {
-                return Expectation(rule: .leaseNotReplaced, action: "replace \(lease.name)")
-            }
-            if let notifiedAt = lease.notifiedAt {
-                guard lease.isRenewing, !journal.isOverdue(since: notifiedAt) else { continue }
-                return Expectation(
-                    rule: .deadLeaseUsed, action: "give up \(lease.name)", isOptional: true)
-            }
-            if lease.interruption != nil {
-                return Expectation(rule: .renewalStopped, action: "renew \(lease.name)")
-            }
-            if let time = lease.revokedByTestbed, lease.isRenewing, !journal.isOverdue(since: time)
-            {
-                return Expectation(
-                    rule: .deadLeaseUsed, action: "notice the end of \(lease.name)",
-                    isOptional: true)
-            }
+    var expectations: [Expectation] { leases.compactMap { expectation(of: $0) } }
+
+    private func expectation(of lease: Lease) -> Expectation? {
+        if lease.needsReplacement {
+            return Expectation(rule: .leaseNotReplaced, action: "replace \(lease.name)")
         }
-        return nil
+        if let notifiedAt = lease.notifiedAt {
+            guard lease.isRenewing, !journal.isOverdue(since: notifiedAt) else { return nil }
+            return Expectation(
+                rule: .deadLeaseUsed, action: "give up \(lease.name)", isOptional: true)
+        }
+        if lease.interruption != nil {
+            return Expectation(rule: .renewalStopped, action: "renew \(lease.name)")
+        }
+        guard let time = lease.revokedByTestbed, lease.isRenewing, !journal.isOverdue(since: time)
+        else { return nil }
+        return Expectation(
+            rule: .deadLeaseUsed, action: "notice the end of \(lease.name)", isOptional: true)
     }
 
     /// Expects another renewal of each lease that is being renewed.

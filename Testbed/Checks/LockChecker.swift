@@ -52,8 +52,10 @@ final class LockChecker: Checker {
         locks.filter { call.client.mayContinue($0.client, from: $0.since) }
     }
 
-    var expectation: Expectation? {
-        (givenUp?.lock ?? locks.first { $0.loss != nil && !$0.isJudged }).map {
+    var expectations: [Expectation] {
+        var lost = locks.filter { $0.loss != nil && !$0.isJudged }
+        if let givenUp { lost.insert(givenUp.lock, at: 0) }
+        return lost.map {
             Expectation(
                 rule: .writeWithoutLock, action: "react to the loss of \($0.name.key.text)",
                 isOptional: $0.fencedAt != nil)
@@ -223,7 +225,9 @@ final class LockChecker: Checker {
         else { return }
         let isWeakFence = call.compares(lock.name.key)
         // A compare-and-swap is safe without the lock, and another key may hold a fencing token.
-        if call.swaps(key) { return fenced(call, after: lost) }
+        if call.swaps(key) || call.boundsModRevision(of: key, writtenAt: revision) {
+            return fenced(call, after: lost)
+        }
         let conditions = call.txn?.compare ?? []
         guard isWeakFence || conditions.allSatisfy({ $0.key == key && $0.target != .value }) else {
             return journal.leaveUndecided(

@@ -16,8 +16,8 @@ final class LoginChecker: Checker {
 
     init(_ journal: Journal) { self.journal = journal }
 
-    var expectation: Expectation? {
-        pending.map { _ in Expectation(rule: .noNewLogin, action: "use a new token") }
+    var expectations: [Expectation] {
+        pending == nil ? [] : [Expectation(rule: .noNewLogin, action: "use a new token")]
     }
 
     func forget() { (pending, isReported) = (nil, false) }
@@ -30,7 +30,9 @@ final class LoginChecker: Checker {
             if pending == nil, journal.cause?.kind == .token { journal.pass(.noNewLogin) }
         case .response(let call, let message) where call.method == .watch:
             let response = DecodedWatchResponse(valid: message) ?? .empty
-            if response.cancelReason.hasSuffix("invalid auth token") { refused(call) }
+            // etcd's protocol gives a refused watch no status code, only this text.
+            let invalidToken = WatchCancelReason.refused(EtcdError.invalidAuthToken.status)
+            if response.cancelReason == invalidToken { refused(call) }
             if response.created, !response.canceled { accepted(call) }
         case .ended(let call, .status(let status)) where status.code == .unauthenticated:
             refused(call)

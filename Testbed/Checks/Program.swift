@@ -12,7 +12,8 @@ struct Expectation {
 
 /// Checks one kind of behavior.
 protocol Checker: AnyObject {
-    var expectation: Expectation? { get }
+    /// Everything that the checker still waits for.
+    var expectations: [Expectation] { get }
 
     func observe(_ observation: Observation)
     /// Called after `observe(_:)` for each response of the KV service.
@@ -38,13 +39,13 @@ final class Program {
         self.journal = journal
         (watches, leases) = (WatchChecker(journal), LeaseChecker(journal))
         (locks, retries) = (LockChecker(journal), RetryChecker(journal))
-        (updates, logins) = (UpdateChecker(journal), LoginChecker(journal))
+        (updates, logins) = (UpdateChecker(journal, watches), LoginChecker(journal))
         progress = ProgressChecker(journal)
         checkers = [watches, leases, locks, retries, updates, logins, progress]
     }
 
     /// Whether no checker is still waiting for the program to act.
-    var isSettled: Bool { checkers.allSatisfy { $0.expectation == nil } }
+    var isSettled: Bool { checkers.allSatisfy { $0.expectations.isEmpty } }
 
     func observe(_ observation: Observation) {
         for checker in checkers { checker.observe(observation) }
@@ -62,9 +63,12 @@ final class Program {
     func abandonChecks() {
         for checker in checkers {
             checker.evaluate()
-            if let expectation = checker.expectation, !expectation.isOptional {
+            var rules: Set<Rule> = []
+            for expectation in checker.expectations
+            where !expectation.isOptional && rules.insert(expectation.rule).inserted {
                 journal.leaveUndecided(
-                    expectation.rule, "the program finished before it had to \(expectation.action)")
+                    expectation.rule,
+                    "the test ended before the program had to \(expectation.action)")
             }
             checker.forget()
         }

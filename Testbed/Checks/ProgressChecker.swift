@@ -13,10 +13,12 @@ final class ProgressChecker: Checker {
 
     init(_ journal: Journal) { self.journal = journal }
 
-    var expectation: Expectation? {
-        isAwaited
-            ? Expectation(
-                rule: .noProgress, action: "send another request", isOptional: faults.isEmpty) : nil
+    var expectations: [Expectation] {
+        guard isAwaited else { return [] }
+        return [
+            Expectation(
+                rule: .noProgress, action: "send another request", isOptional: faults.isEmpty)
+        ]
     }
 
     /// A program with watches or leases may have no reason to read or write.

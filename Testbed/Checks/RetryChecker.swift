@@ -18,9 +18,9 @@ final class RetryChecker: Checker {
 
     init(_ journal: Journal) { self.journal = journal }
 
-    var expectation: Expectation? {
+    var expectations: [Expectation] {
         lost?.call.isConditional == true
-            ? Expectation(rule: .writeRepeated, action: "handle a lost response") : nil
+            ? [Expectation(rule: .writeRepeated, action: "handle a lost response")] : []
     }
 
     /// Records a committed write whose response was dropped.

@@ -67,7 +67,7 @@ enum Rule: String, CaseIterable {
         case .watchNotResumed:
             "Whenever a watch ends, watch again from the next revision, or list first if that is compacted."
         case .watchGap:
-            "Start each watch at the revision after the last one received, or after that of the list."
+            "Start each watch at the revision after the last one received, or after that of the list's first page."
         case .noListAfterCompaction:
             "After a compaction error, list the keys again and watch from the list's revision plus one."
         case .futureRevision:

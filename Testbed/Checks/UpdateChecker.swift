@@ -9,6 +9,8 @@ final class UpdateChecker: Checker {
     private struct Conflict {
         let key: Bytes
         let revision: Int64
+        /// The write that was held back, and so was sent before the change.
+        let call: Call
         let time = Moment.now
         var wasRefused = false
     }
@@ -16,14 +18,18 @@ final class UpdateChecker: Checker {
     private static let readsMax = 100
 
     private let journal: Journal
+    private let watches: WatchChecker
     /// The latest reads, oldest first, with the keys that they found.
-    private var reads: [(bounds: KeyBounds, found: Set<Bytes>, time: Moment)] = []
+    private var reads: [(bounds: KeyBounds, found: Set<Bytes>, revision: Int64, time: Moment)] = []
     private var conflict: Conflict?
 
-    init(_ journal: Journal) { self.journal = journal }
+    init(_ journal: Journal, _ watches: WatchChecker) {
+        (self.journal, self.watches) = (journal, watches)
+    }
 
-    var expectation: Expectation? {
-        conflict.map { Expectation(rule: .lostUpdate, action: "update \($0.key.text)") }
+    var expectations: [Expectation] {
+        guard let conflict else { return [] }
+        return [Expectation(rule: .lostUpdate, action: "update \(conflict.key.text)")]
     }
 
     /// The key that a call writes after the program has read it; nil if there is none.
@@ -37,8 +43,8 @@ final class UpdateChecker: Checker {
         }
     }
 
-    func changed(_ key: Bytes, at revision: Int64) {
-        conflict = Conflict(key: key, revision: revision)
+    func changed(_ key: Bytes, at revision: Int64, before call: Call) {
+        conflict = Conflict(key: key, revision: revision, call: call)
     }
 
     func forget() { (reads, conflict) = ([], nil) }
@@ -49,9 +55,10 @@ final class UpdateChecker: Checker {
         for case (.range(let request), .range(let response)) in execution.steps {
             let bounds = KeyBounds(key: request.key, rangeEnd: request.rangeEnd)
             let found = Set(response.kvs.prefix(Self.readsMax).map { $0.key })
-            reads = reads.suffix(Self.readsMax) + [(bounds, found, .now)]
+            let revision = request.revision > 0 ? request.revision : execution.revision
+            reads = reads.suffix(Self.readsMax) + [(bounds, found, revision, .now)]
         }
-        reads.removeAll { $0.bounds.end == .single && execution.wrote($0.bounds.start) }
+        defer { reads.removeAll { $0.bounds.end == .single && execution.wrote($0.bounds.start) } }
         guard let conflict, execution.revision >= conflict.revision else { return }
         guard execution.wrote(conflict.key) else {
             if call.writtenKeys.contains(conflict.key) { self.conflict?.wasRefused = true }
@@ -60,6 +67,11 @@ final class UpdateChecker: Checker {
         }
         // The testbed keeps the value, so an exact comparison of it may rightly succeed.
         if execution.succeeded, call.swaps(conflict.key) { return pass() }
+        if execution.succeeded, isSeen(conflict, before: call),
+            call.boundsModRevision(of: conflict.key, writtenAt: execution.revision)
+        {
+            return pass()
+        }
         let evidence = [
             "It read \(conflict.key.text), which the testbed then changed at revision \(conflict.revision).",
             "At \(Moment.now.text) it overwrote that change, at revision \(execution.revision).",
@@ -67,6 +79,17 @@ final class UpdateChecker: Checker {
         let comparesOtherKeys = call.txn?.compare.contains { $0.key != conflict.key } == true
         journal.report(.lostUpdate, in: call.client, evidence, isSuspicion: comparesOtherKeys)
         self.conflict = nil
+    }
+
+    /// Whether the program had read the testbed's change, or received its event, when it made a call.
+    private func isSeen(_ conflict: Conflict, before call: Call) -> Bool {
+        guard call !== conflict.call else { return false }
+        let wasRead = reads.contains {
+            $0.bounds.contains(conflict.key) && $0.revision >= conflict.revision
+                && $0.time <= call.began
+        }
+        return wasRead
+            || watches.watches.contains { $0.hasDelivered(conflict.key, at: conflict.revision) }
     }
 
     private func pass() {

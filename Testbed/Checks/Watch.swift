@@ -37,6 +37,10 @@ final class Watch {
     var isBroken: Bool { end.map { $0.cause != .byClient } ?? false }
     var startsInFuture: Bool { start > headerRevision + 1 }
 
+    func hasDelivered(_ key: Bytes, at revision: Int64) -> Bool {
+        bounds.contains(key) && start <= revision && revision <= delivered
+    }
+
     /// Ends the watch; only the first cause is kept.
     func finish(_ cause: End) { end = end ?? (cause, .now) }
 

@@ -13,8 +13,7 @@ extension WatchChecker {
     func isLearned(_ change: Change) -> Bool {
         !readTimes(of: change).isEmpty
             || watches.contains {
-                $0.bounds.contains(change.key) && $0.start <= change.revision
-                    && change.revision <= $0.delivered && change.concerns($0.call.client)
+                $0.hasDelivered(change.key, at: change.revision) && change.concerns($0.call.client)
             }
     }
 

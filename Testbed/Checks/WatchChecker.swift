@@ -25,7 +25,9 @@ final class WatchChecker: Checker {
         }
 
         var text: String {
-            "At \(time.text) the testbed changed \(key.text), at revision \(revision)."
+            let isBetweenPages = view?.pages?.change?.revision == revision
+            let when = isBetweenPages ? "Between two pages of that list" : "At \(time.text)"
+            return "\(when) the testbed changed \(key.text), at revision \(revision)."
         }
     }
 
@@ -53,8 +55,8 @@ final class WatchChecker: Checker {
     /// The watches that would see a change that the testbed makes.
     var live: [Watch] { watches.filter { $0.end == nil && !$0.ignoresPuts } }
 
-    var expectation: Expectation? {
-        changes.first.map {
+    var expectations: [Expectation] {
+        changes.map {
             Expectation(
                 rule: Self.rule(testedBy: $0), action: "learn of a change to \($0.key.text)")
         }
@@ -104,11 +106,20 @@ final class WatchChecker: Checker {
             live.contains(where: { $0.bounds == read && $0.created > began })
         {
             return .closed(read)
+        } else if case .range(let request)? = call.txn?.success.first, !request.countOnly,
+            let (list, earlier) = windows.pagedList(
+                continuedBy: KeyBounds(key: request.key, rangeEnd: request.rangeEnd),
+                of: call.client)
+        {
+            return list.change == nil && !isWatched(list.bounds, by: call.client)
+                ? .betweenPages(earlier, list) : nil
         }
-        guard let wanted, early[wanted] == nil, !isWatched(wanted, by: call.client),
+        guard let wanted, wanted.contains(wanted.start), early[wanted] == nil,
+            !isWatched(wanted, by: call.client),
             !changes.contains(where: { wanted.contains($0.key) && !isLearned($0) }),
             let view = windows.view(of: wanted, for: call.client),
-            view.isList || view.time.age < journal.grace
+            view.isList || view.time.age < journal.grace,
+            start == 0 || view.pages?.isUntested != true
         else { return nil }
         return start > 0 && start - 1 <= view.revision ? .closed(wanted) : .open(wanted, view)
     }
@@ -116,6 +127,14 @@ final class WatchChecker: Checker {
     private func isWatched(_ bounds: KeyBounds, by client: Client) -> Bool {
         live.contains {
             $0.bounds == bounds && client.mayContinue($0.call.client, from: $0.created)
+        }
+    }
+
+    func changed(_ key: Bytes, at revision: Int64, betweenPagesOf list: PagedList) {
+        list.change = (key, revision)
+        // Another thread of the program may have read the key already.
+        list.isChangeSeen = reads.contains { read in
+            read.key.contains(key) && read.value.contains { $0.revision >= revision }
         }
     }
 
@@ -146,6 +165,7 @@ final class WatchChecker: Checker {
                     bounds: watch.bounds, revision: watch.delivered, client: call.client,
                     isList: false)
                 windows.record(view)
+                windows.markSeen { watch.hasDelivered($0, at: $1) }
             }
         }
         switch observation {
@@ -205,9 +225,7 @@ final class WatchChecker: Checker {
         where !request.countOnly {
             var bounds = KeyBounds(key: request.key, rangeEnd: request.rangeEnd)
             let revision = request.revision > 0 ? request.revision : execution.revision
-            windows.record(
-                WatchWindows.View(
-                    bounds: bounds, revision: revision, client: call.client, isList: true))
+            windows.record(request, response, at: revision, of: call.client)
             if request.keysOnly, listedWithValues.contains(bounds) { continue }
             if !request.keysOnly { listedWithValues.insert(bounds) }
             let isInOrder = request.sortTarget == .key && request.sortOrder != .descend
@@ -221,6 +239,7 @@ final class WatchChecker: Checker {
             for part in parts {
                 reads[part] =
                     reads[part, default: []].suffix(Self.readsMax) + [(revision, call.client, .now)]
+                windows.markSeen { part.contains($0) && $1 <= revision }
             }
         }
     }
@@ -247,5 +266,4 @@ final class WatchChecker: Checker {
         watches.removeAll { $0.end != nil }
         (reads, isAfterRestore) = ([:], false)
     }
-
 }

@@ -13,6 +13,7 @@ final class Administrator {
     static let password = "testbed"
     /// The value of the keys that the testbed creates.
     private static let value: Bytes = "testbed"
+    private static let touchAttemptsMax = 1000
 
     private let members: [Member]
     private var hasAuthentication = false
@@ -44,23 +45,34 @@ final class Administrator {
     /// This rewrites the range's last key, which a list with a limit would miss, keeping its value and lease so that
     /// the program's data stays valid. If the range is empty, a key is created.
     func touch(_ bounds: KeyBounds) async throws -> (key: Bytes, revision: Int64) {
-        while true {
-            let list = RangeRequest.with {
-                ($0.key, $0.rangeEnd) = (bounds.start, bounds.rangeEnd)
-                ($0.limit, $0.keysOnly, $0.sortOrder) = (1, true, .descend)
-            }
-            let found: DecodedRangeResponse = try await call(.range, list)
-            guard let key = found.kvs.first?.key else {
+        for _ in 1...Self.touchAttemptsMax {
+            if let key = try await lastKey(in: bounds) {
+                if let revision = try await rewrite(key) { return (key, revision) }
+            } else {
                 let named = Bytes(bounds.start.array + "testbed".utf8)
                 let key = bounds.contains(named) ? named : bounds.start
                 if let revision = try await create(key) { return (key, revision) }
-                continue
             }
-            let put = PutRequest.with {
-                ($0.key, $0.ignoreValue, $0.ignoreLease) = (key, true, true)
-            }
-            if let revision = try await self.put(put, ifExists: true) { return (key, revision) }
         }
+        throw TestbedError(
+            "cannot change \(bounds.text): its keys appear and disappear too quickly")
+    }
+
+    func lastKey(in bounds: KeyBounds) async throws -> Bytes? {
+        let list = RangeRequest.with {
+            ($0.key, $0.rangeEnd) = (bounds.start, bounds.rangeEnd)
+            ($0.limit, $0.keysOnly, $0.sortOrder) = (1, true, .descend)
+        }
+        let found: DecodedRangeResponse = try await call(.range, list)
+        return found.kvs.first?.key
+    }
+
+    /// Writes a key again with its value and lease, and returns the revision; nil if the key does not exist.
+    func rewrite(_ key: Bytes) async throws -> Int64? {
+        let request = PutRequest.with {
+            ($0.key, $0.ignoreValue, $0.ignoreLease) = (key, true, true)
+        }
+        return try await put(request, ifExists: true)
     }
 
     /// Creates a key until `deleteCreatedKeys` is called, and returns the revision; nil if the key exists.

@@ -21,6 +21,7 @@ struct Options {
           --stop                Stop the program when the faults are over. Use it for programs that do not exit.
           --warmup TIME         Start no fault before the program has run this long (default: 0s).
           --grace TIME          How long a client may take to recover (default: the scenario's, usually 15s).
+          --timeout TIME        End a run, or a test of a suite, that takes longer (default: 60m plus the faults' time).
           --strict              Count suspicions as findings.
           --tls                 Serve TLS, and require the client certificate that ETCDCTL_CERT names.
           --ignore RULE,...     Do not report these rules.
@@ -36,6 +37,7 @@ struct Options {
     var stopsProgram = false
     var warmup: UInt64 = 0
     var grace: UInt64?
+    var timeout: UInt64?
     var isStrict = false
     var usesTLS = false
     var ignoredRules: Set<Rule> = []
@@ -84,6 +86,8 @@ struct Options {
             grace = try valid(ScenarioUnit.time.value(of: value[...]), "a time such as 15s")
         case "--warmup":
             warmup = try valid(ScenarioUnit.time.value(of: value[...]), "a time such as 15s")
+        case "--timeout":
+            timeout = try valid(ScenarioUnit.time.value(of: value[...]), "a time such as 10m")
         case "--ignore":
             let names = Rule.allCases.map { $0.rawValue }.joined(separator: ", ")
             for name in value.split(separator: ",", omittingEmptySubsequences: false) {

@@ -21,6 +21,8 @@ final class Run {
     private static let exitTime = UInt64.seconds(5)
     /// The minimum wait for a trigger, if the run fails without its fault; a loaded host can delay a correct program.
     private static let requiredTriggerTime = UInt64.seconds(60)
+    /// The time that a run gets without `--timeout`, in addition to its warmup and its faults.
+    private static let spareTime = UInt64.seconds(3600)
     private static let proxyExceptions = ["no_proxy", "NO_PROXY", "no_grpc_proxy"]
     private static let logNames = ["n1.log", "n2.log", "n3.log"]
 
@@ -92,15 +94,19 @@ final class Run {
         }
         let variables = environment(cluster, api).merging(certificates?.variables ?? [:]) { $1 }
         injector.isWarmingUp = options.warmup > 0
-        let began = Moment.now
+        let (began, timeout) = (Moment.now, timeLimit(for: injector))
+        var hasTimedOut = false
         let program = try await startProgram(with: variables, in: workspace)
         journal.note("the program starts")
         try await wait {
             try cluster.check()
             if let failure = injector.failure { throw failure }
             if injector.isWarmingUp, began.age > options.warmup { injector.isWarmingUp = false }
-            proxy.program.evaluate()
-            return program?.status != nil || isInputClosed
+            injector.evaluate()
+            // Each test of a suite gets the whole time.
+            let start = options.stopsProgram ? began : max(began, journal.test.began)
+            hasTimedOut = start.age > timeout && program?.status == nil
+            return program?.status != nil || isInputClosed || hasTimedOut
                 || receivedSignal.load(ordering: .relaxed) != 0
                 || options.stopsProgram && injector.isDone(requiredWait: Self.requiredTriggerTime)
         }
@@ -110,6 +116,7 @@ final class Run {
         let signal = receivedSignal.load(ordering: .relaxed)
         var report = report
         report.programStatus = program?.status
+        report.expiredTimeout = hasTimedOut ? timeout : nil
         report.interruption = signal == 0 ? nil : "interrupted by signal \(signal)"
         // What the program does while it shuts down is no part of the report.
         journal.beginTest()
@@ -118,6 +125,12 @@ final class Run {
         let spared = cluster.members.compactMap { $0.process?.pid } + [workspace.cleaner.pid]
         try await killDescendants(except: spared, with: SIGTERM)
         return report
+    }
+
+    private func timeLimit(for injector: Injector) -> UInt64 {
+        if let timeout = options.timeout { return timeout }
+        return options.program.isEmpty
+            ? .max : Self.spareTime + options.warmup + injector.timeNeeded
     }
 
     private var report: Report {

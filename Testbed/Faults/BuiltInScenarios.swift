@@ -28,7 +28,7 @@ let builtInScenarios: KeyValuePairs<String, String> = [
     fault race optional
     """,
     "race": """
-    # Changes a key between a list and the watch that follows it.
+    # Changes a key between the pages of a list, or between a list and the watch that follows it.
     fault race
     """,
     "quorum": """

@@ -63,6 +63,8 @@ final class Fault {
     var isJudged = false
     var state = State.waiting
     var eventsSeen: UInt64 = 0
+    /// How often `race` has changed a key between two pages of a list.
+    var pageChangeCount = 0
     /// The call that triggered the fault.
     var call: Call?
     var began = Moment.never

@@ -122,7 +122,7 @@ extension Injector {
             }
             return false
         }
-        await connection.release()
+        connection.release()
         guard fault.proof != nil else { throw Miss(reason: "the watch ended before an event came") }
     }
 
@@ -140,19 +140,23 @@ extension Injector {
     }
 
     func drop(_ fault: Fault) async throws {
+        let began = Moment.now
         while true {
             let call = try await find("write that succeeded") { fault.call }
             let connection = call.connection
             var result: Observation?
-            try await wait {
+            try await wait(atMost: journal.grace) {
                 result = connection.withheld.flatMap { $0.observations }.first { $0.call === call }
                 return result != nil || connection.calls[ObjectIdentifier(call)] == nil
             }
             guard case .response(_, let message) = result,
                 let execution = Execution(call, response: message), execution.wrote
             else {
+                connection.release()
+                guard began.age < 2 * journal.grace else {
+                    throw Miss(reason: "the program had no write that succeeded")
+                }
                 armDrop(fault)
-                await connection.release()
                 continue
             }
             begin(fault, lanes: [connection.client.lane])

@@ -5,12 +5,13 @@ import Etcd
 import SimulationShared
 
 extension Injector {
-    /// Changes a key after the program has listed it or has stopped watching it, and before its next watch begins.
+    /// Changes a key after the program has listed it or has stopped watching it, and before its next page or watch.
     func race(_ fault: Fault, before call: Call) async throws {
         // The testbed cannot write without a quorum, and a restore would undo its write.
         if journal.isFaultActive, active?.kind == .quorum || active?.kind == .restore { return }
         guard let window = program.watches.window(before: call, since: fault.began) else { return }
-        idleSince = fault.proof == nil ? .now : idleSince
+        let wasHit = fault.proof != nil
+        defer { if !wasHit, fault.proof != nil { idleSince = .now } }
         switch window {
         case .closed(let bounds):
             fault.proof = fault.proof ?? "the watch of \(bounds.text) left no window for a write"
@@ -18,11 +19,25 @@ extension Injector {
         // A program that watches again after each event would otherwise never come to rest.
         case .open(let bounds, let view)
         where raced.count < Self.targetsMax && raced.insert(bounds).inserted:
+            if let (key, revision) = view.pages?.change, view.pages?.isChangeSeen == false,
+                bounds.contains(key)
+            {
+                fault.proof = "changed \(key.text) between two pages of a list"
+                return program.watches.expectOfNextWatch(
+                    key, at: revision, in: bounds, after: view, fault)
+            }
             let (key, revision) = try await change(
                 view.bounds.covers(bounds) ? bounds : view.bounds)
             fault.proof = "changed \(key.text) just before the program watched it"
             program.watches.expectOfNextWatch(key, at: revision, in: bounds, after: view, fault)
-        case .open: break
+        // The change is judged only if a watch follows. Pinned pages get one too, since their headers are not pinned.
+        case .betweenPages(let earlier, let list)
+        where fault.pageChangeCount < Self.targetsMax && !raced.contains(list.bounds):
+            fault.pageChangeCount += 1
+            if let (key, revision) = try await changeExistingKey(in: earlier) {
+                program.watches.changed(key, at: revision, betweenPagesOf: list)
+            }
+        case .open, .betweenPages: break
         }
     }
 
@@ -34,7 +49,7 @@ extension Injector {
             else { return false }
             begin(fault, lanes: [call.client.lane])
             let revision = try await change(KeyBounds(start: key, end: .single)).revision
-            program.updates.changed(key, at: revision)
+            program.updates.changed(key, at: revision, before: call)
             fault.proof = "changed \(key.text) between the program's read and its write"
             return true
         }

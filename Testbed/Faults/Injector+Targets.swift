@@ -78,9 +78,24 @@ extension Injector {
         defer { journal.pendingWrites -= 1 }
         let change = try await cluster.admin.touch(bounds)
         if cluster.admin.created.contains(change.key) { journal.test.inventedKey = change.key }
-        journal.note("the testbed changes \(change.key.text) at revision \(change.revision)")
-        await cluster.admin.awaitReplication()
+        await awaitChange(to: change.key, at: change.revision)
         return change
+    }
+
+    /// Like `change`, but creates no key; nil if the range has none.
+    func changeExistingKey(in bounds: KeyBounds) async throws -> (key: Bytes, revision: Int64)? {
+        journal.pendingWrites += 1
+        defer { journal.pendingWrites -= 1 }
+        guard let key = try await cluster.admin.lastKey(in: bounds),
+            let revision = try await cluster.admin.rewrite(key)
+        else { return nil }
+        await awaitChange(to: key, at: revision)
+        return (key, revision)
+    }
+
+    private func awaitChange(to key: Bytes, at revision: Int64) async {
+        journal.note("the testbed changes \(key.text) at revision \(revision)")
+        await cluster.admin.awaitReplication()
     }
 
     /// Changes a key in each watch's range, expects the program to learn of the change, and returns the last revision.

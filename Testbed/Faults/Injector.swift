@@ -1,11 +1,15 @@
 // Injector.swift: runs the faults one at a time, each after its trigger and after the clients have recovered.
 // Belongs here: triggers and order. Never here: single faults (Injector+Network.swift and its siblings).
+// Invariant: every wait for the program has a limit that the program's requests cannot extend.
 
 import Etcd
 import Raft
 import SimulationShared
 
 final class Injector {
+    /// The grace periods that the longest recovery takes: two TTLs of four each, a replacement, and one to spare.
+    private static let settlingPeriods: UInt64 = 10
+
     let cluster: Cluster
     let proxy: Proxy
     let journal: Journal
@@ -25,6 +29,8 @@ final class Injector {
     private var random: SeededGenerator
     private var tasks: [Task<Void, Never>] = []
     private var isStopped = false
+    /// When no check was last open.
+    private var lastAtRest = Moment.now
     /// While it is set, triggers are counted, but no fault starts.
     var isWarmingUp = false {
         didSet {
@@ -57,9 +63,36 @@ final class Injector {
     var program: Program { proxy.program }
 
     /// Whether every change that the testbed has made is judged.
-    var isSettled: Bool {
+    private var isAtRest: Bool {
         program.isSettled && interceptedCount == 0 && !journal.isChangingKeys
             && !program.watches.isRacing
+    }
+
+    /// Whether the program keeps opening new checks, as one does whose leases expire again and again.
+    private var isNeverAtRest: Bool {
+        journal.isOverdue(since: lastAtRest, periods: Self.settlingPeriods)
+    }
+
+    /// Whether the run may go on, because no check is open or the wait for that has timed out.
+    var isSettled: Bool { isAtRest || isNeverAtRest }
+
+    /// A generous estimate of the time that the faults so far can take.
+    var timeNeeded: UInt64 {
+        let judging = 2 * Self.settlingPeriods * journal.grace
+        return faults.map { $0.wait + ($0.duration ?? 0) + judging }.reduce(0, +)
+    }
+
+    /// Decides the checks that are met or overdue.
+    func evaluate() {
+        program.evaluate()
+        if isAtRest {
+            lastAtRest = .now
+        } else if isNeverAtRest {
+            let limit = durationText(Self.settlingPeriods * journal.grace)
+            journal.addRemark(
+                "The program was still recovering after \(limit) without a fault, so the testbed stopped waiting."
+            )
+        }
     }
 
     /// Adds a fault that the program asks for.

@@ -128,9 +128,18 @@ extension Call {
     /// Whether the call requires that a key is unchanged or absent.
     func swaps(_ key: Bytes) -> Bool {
         txn?.compare.contains {
-            $0.key == key && ($0.result == .equal || $0.result == .less && $0.target == .mod)
-                && $0.target != .lease
+            $0.key == key && $0.result == .equal && $0.target != .lease
                 && ($0.target != .create || [.createRevision(0), .none].contains($0.operand))
+        } == true
+    }
+
+    /// Whether the call requires that a key is unchanged since a revision that existed before the write.
+    ///
+    /// A higher bound also admits changes that the program cannot have seen.
+    func boundsModRevision(of key: Bytes, writtenAt revision: Int64) -> Bool {
+        txn?.compare.contains {
+            guard case .modRevision(let bound) = $0.operand else { return false }
+            return $0.key == key && $0.result == .less && $0.target == .mod && bound <= revision
         } == true
     }
 

@@ -114,13 +114,15 @@ final class Connection {
         proxy.report(observation)
     }
 
-    /// Delivers the withheld segments, and stops withholding.
-    func release() async {
+    /// Delivers the withheld segments, and stops withholding; it does not wait, because the client may never read them.
+    func release() {
         var output: [UInt8] = []
         hold = .nothing
         deliverWithheld(to: &output)
-        await outer.socket.write(output)
-        if memberHasClosed { close(.broken) }
+        let mustClose = memberHasClosed
+        outer.socket.send(output) {
+            if mustClose { Task { @MainActor in self.close(.broken) } }
+        }
     }
 
     /// Resets the connection as a failed host or a firewall would; withheld segments are lost.

@@ -40,9 +40,9 @@ final class Journal {
     var graceText: String { durationText(grace) }
     var test: TestRecord { tests[tests.count - 1] }
 
-    /// Whether the grace period has passed, both since a moment and since the end of the last fault.
-    func isOverdue(since moment: Moment) -> Bool {
-        !isFaultActive && max(moment, lastDisturbance).age > grace
+    /// Whether a number of grace periods has passed, both since a moment and since the end of the last fault.
+    func isOverdue(since moment: Moment, periods: UInt64 = 1) -> Bool {
+        !isFaultActive && max(moment, lastDisturbance).age > periods * grace
     }
 
     func wasDisturbed(since moment: Moment) -> Bool { isFaultActive || lastDisturbance > moment }

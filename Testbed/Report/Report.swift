@@ -39,6 +39,8 @@ struct Report {
     var programStatus: Int32?
     /// Why the run ended early; nil if it completed.
     var interruption: String?
+    /// The time limit, if it has ended the run.
+    var expiredTimeout: UInt64?
 
     /// Whether the program exited with an error, or, with `--stop`, exited before the testbed stopped it.
     var hasProgramFailed: Bool { programStatus.map { $0 != 0 || options.stopsProgram } ?? false }
@@ -72,6 +74,7 @@ struct Report {
             default: nil
             }
         }
+        if expiredTimeout != nil { doubts.append("the run timed out") }
         // An optional `race` alone does not show what the other faults were meant to test.
         let hits = faults.filter { $0.proof != nil && ($0.isRequired || $0.kind != .race) }
         if hits.isEmpty { doubts.append("no fault tested the program") }
@@ -162,6 +165,13 @@ struct Report {
         if verdict != .passed, let key = tests.compactMap({ $0.inventedKey }).last?.text {
             lines.append(
                 "The testbed created \(key) with the value \"testbed\". If the program cannot parse that, give it keys."
+            )
+        }
+        if let expiredTimeout {
+            let advice =
+                options.stopsProgram ? "" : ", or use --stop if the program is not meant to exit"
+            lines.append(
+                "The run timed out after \(durationText(expiredTimeout)). Raise --timeout\(advice)."
             )
         }
         if journal.requestCount == 0 {

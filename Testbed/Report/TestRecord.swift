@@ -2,8 +2,10 @@
 // Belongs here: the results. Never here: the verdict (Report.swift).
 
 import Etcd
+import SimulationShared
 
 final class TestRecord {
+    let began = Moment.now
     /// Nil unless the program has named the test.
     var name: String?
     /// Whether the program has asked for this test's verdict.

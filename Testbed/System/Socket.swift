@@ -61,12 +61,15 @@ nonisolated final class Socket: ChannelInboundHandler, Sendable {
         return await chunks.next()
     }
 
-    /// Sends bytes, and waits until they and all earlier ones are written, or the connection has failed.
+    /// Queues bytes, and calls `completion` once they and all earlier ones are written, or the connection has failed.
+    func send(_ bytes: [UInt8], completion: @escaping @Sendable () -> Void) {
+        channel.writeAndFlush(ByteBuffer(bytes: bytes)).whenComplete { _ in completion() }
+    }
+
+    /// Sends bytes, and waits for the completion.
     func write(_ bytes: [UInt8]) async {
-        await withCheckedContinuation { continuation in
-            channel.writeAndFlush(ByteBuffer(bytes: bytes)).whenComplete { _ in
-                continuation.resume()
-            }
+        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+            send(bytes) { continuation.resume() }
         }
     }
 

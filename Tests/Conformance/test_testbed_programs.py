@@ -13,6 +13,7 @@ from etcdctl import TOOLS
 from samples import CLIENTS, rules, run
 
 pytestmark = pytest.mark.cluster
+PATTERNS = CLIENTS.with_name("sample_patterns.py")
 
 PRELUDE = f"""
     ctl() {{ {TOOLS}/bin/etcdctl-3.5 --dial-timeout=30s --command-timeout=30s "$@"; }}
@@ -55,24 +56,87 @@ def test_all_keys_of_a_lease_have_to_return(restored, expected):
     ("locked_update", "unmodified", "lock", 0, []),
     ("locked_update", "lock exists", "lock", 1, ["write-without-lock"]),
     ("locked_update", "any version", "lock", 1, ["write-without-lock"]),
+    ("locked_update", "any revision", "lock", 1, ["write-without-lock"]),
     ("locked_update", "second write", "lock", 1, ["write-without-lock"]),
     ("locked_update", "blind release", "lock", 1, ["rival-evicted"]),
     ("registration", "", "lease", 1, ["lease-not-replaced"]),
     ("finished_job", "", "quorum", 0, []),
     ("late_watch", "status", "race", 1, ["watch-gap"]),
     ("late_watch", "one key", "race", 3, ["watch-gap"]),
+    ("bounded_update", "exact", "conflict", 0, []),
+    ("bounded_update", "any revision", "conflict", 1, ["lost-update"]),
+    ("bounded_update", "one too high", "conflict", 1, ["lost-update"]),
+    ("bounded_update", "retry without reading", "conflict", 1, ["lost-update"]),
     ("unused_token", "", "token", 1, ["no-new-login"]),
 ])
 def test_one_detail_decides(program, detail, scenario, status, expected):
-    done = run(f"--scenario={scenario}", "--seed=1", "--stop", sys.executable,
-               CLIENTS.with_name("sample_patterns.py"), program, detail)
+    done = run(f"--scenario={scenario}", "--seed=1", "--stop", sys.executable, PATTERNS, program, detail)
     assert (done.returncode, rules(done)) == (status, expected), done.stderr
+
+
+@pytest.mark.parametrize("details, expected", [
+    ("pinned, first", []),
+    ("first", []),
+    ("last, read again", []),
+    ("last", ["watch-gap"]),
+    ("pinned, last", ["watch-gap"]),
+    ("overlapping, last", ["watch-gap"]),
+    ("descending, last", ["watch-gap"]),
+])
+def test_a_change_between_pages_must_not_be_lost(details, expected):
+    done = run("--scenario=race", "--stop", *["--grace=2s"] * len(expected), sys.executable, PATTERNS, "paged_cache",
+               details)
+    assert (done.returncode, rules(done)) == (len(expected), expected), done.stderr
+    assert ("Between two pages" in done.stderr) == bool(expected)
+
+
+def test_the_run_ends_although_no_write_succeeds(tmp_path):
+    (tmp_path / "faults").write_text("grace 1s\nfault drop")
+    done = run(f"--scenario={tmp_path}/faults", "--stop", sys.executable, PATTERNS, "failing_writes", "")
+    assert (done.returncode, done.report["faults"][0]["outcome"]) == (3, "the program had no write that succeeded")
+
+
+def test_the_run_ends_although_the_program_never_comes_to_rest(tmp_path):
+    (tmp_path / "faults").write_text("grace 1s\nfault latency 1ms after keepalive 3")
+    done = run(f"--scenario={tmp_path}/faults", "--stop", sys.executable, PATTERNS, "endless_recovery", "")
+    assert done.returncode in (1, 3) and "lease-not-replaced" in rules(done), done.stderr
+    assert "timed out" not in done.stderr
+
+
+def test_the_run_ends_although_the_program_reads_no_events():
+    """The delayed events exceed the buffers of the sockets."""
+    done = script("""
+        watch 0 | { read -r _; api /faults -d 'stall last 3s' >&2; sleep 600; } &
+        until api /report | grep -q '"fault":"stall'; do sleep 0.1; done
+        for _ in $(seq 12); do
+            printf '{"key":"YQ==","value":"%01200000d"}' 0 | curl -s "${MARTLET_TESTBED_DIRECT%%,*}/v3/kv/put" -d @-
+        done >&2
+        api /faults/1""", "--scenario=none")
+    assert done.stdout and json.loads(done.stdout)["hit"], done.stderr
+
+
+def test_a_program_that_never_exits_times_out():
+    done = script("""api /faults -d 'latency 1ms' >&2; post kv/range '{"key":"YQ=="}' >&2; sleep 600""",
+                  "--scenario=none", "--timeout=2s")
+    assert done.returncode == 3 and "The run timed out after 2 s" in done.stderr, done.stderr
+
+
+def test_an_optional_check_does_not_hide_a_required_one_at_exit():
+    """Exiting is a correct reaction to the end of lease 1, which has no keys, but leaves lease 2 unreplaced."""
+    done = script("""
+        for id in 1 2; do post lease/grant '{"ID":'$id',"TTL":600}'; done
+        post kv/put '{"key":"YQ==","lease":2}'
+        for id in 1 2; do
+            post lease/keepalive '{"ID":'$id'}'
+            curl -s "${MARTLET_TESTBED_DIRECT%%,*}/v3/lease/revoke" -d '{"ID":'$id'}'
+            post lease/keepalive '{"ID":'$id'}'
+        done""", "--scenario=none", "--grace=60s")
+    assert done.report["rules"]["lease-not-replaced"] == "undecided", done.stderr
 
 
 def test_more_leases_than_are_followed_hide_no_bug(tmp_path):
     (tmp_path / "faults").write_text("fault expire after keepalive 420")
-    done = run(f"--scenario={tmp_path}/faults", "--stop", sys.executable, CLIENTS.with_name("sample_patterns.py"),
-               "many_leases", "")
+    done = run(f"--scenario={tmp_path}/faults", "--stop", sys.executable, PATTERNS, "many_leases", "")
     assert (done.returncode, rules(done)) == (1, ["lease-not-replaced"]), done.stderr
 
 
