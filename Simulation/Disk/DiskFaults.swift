@@ -21,9 +21,10 @@ struct DiskFaults: Equatable {
     var stallMicroseconds: UInt64 = 0
 
     /// Whether any fault other than latency is enabled.
-    var hasErrors: Bool {
-        readErrors + writeErrors + syncErrors + misdirects > 0 || capacityBytes < 1 << 40
-    }
+    var hasErrors: Bool { readErrors > 0 || affectsWrites }
+
+    /// Whether a write may fail or go astray.
+    var affectsWrites: Bool { writeErrors + syncErrors + misdirects > 0 || capacityBytes < 1 << 40 }
 }
 
 /// How much unsynced data survives a power loss.

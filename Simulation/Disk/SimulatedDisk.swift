@@ -27,6 +27,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     var faults = DiskFaults() {
         didSet {
             isSuspect = isSuspect || faults.hasErrors
+            mayHaveWrongBytes = mayHaveWrongBytes || faults.affectsWrites
             syncMicrosecondsMax = max(syncMicrosecondsMax, faults.syncMicroseconds)
         }
     }
@@ -34,6 +35,8 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
     private(set) var syncMicrosecondsMax: UInt64 = 0
     /// Whether errors or a capacity limit were ever enabled, or a bit was flipped.
     private var isSuspect = false
+    /// Whether a bit was flipped, or writes were ever faulty; read errors leave the stored bytes intact.
+    private(set) var mayHaveWrongBytes = false
     /// Whether the disk has never been faulty and no power loss is pending; a slow disk counts as healthy.
     var isHealthy: Bool { !isSuspect && operationsLeft == nil }
     /// The number of mutations that succeed before the power fails; nil if no power loss is pending.
@@ -106,7 +109,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         guard let name = random.pick(files), case .file(let inode)? = names[name], inode.size > 0
         else { return false }
         inode.flip(random.below(inode.size), mask: 1 << UInt8(random.below(8)))
-        isSuspect = true
+        (isSuspect, mayHaveWrongBytes) = (true, true)
         return true
     }
 
@@ -131,7 +134,7 @@ final class SimulatedDisk: Disk, @unchecked Sendable {
         guard let database, start + PageLimits.pageBytes <= database.size else { return }
         let offset = start + random.below(PageLimits.pageBytes)
         database.flip(offset, mask: 1 << UInt8(random.below(8)))
-        isSuspect = true
+        (isSuspect, mayHaveWrongBytes) = (true, true)
     }
 
     private var database: SimulatedInode? {

@@ -45,7 +45,7 @@ extension MemberProcess {
             let count = Int(store.pages.checkpointState.pageCount)
             guard count > 0 else { return true }
             let result = try store.pages.scrub(from: 1, count: count)
-            checkpoints.repair(result.corruptPages)
+            checkpoints.repair(result)
             // A page is postponed if it failed its check but a checkpoint may have changed it in the file. Such a page
             // is not known to be corrupt, but not known to be intact either.
             return result.corruptPages.isEmpty && result.postponedPages == 0

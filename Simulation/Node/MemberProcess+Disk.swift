@@ -148,7 +148,7 @@ extension MemberProcess {
             node.isFileTorn = false
             scheduleHousekeeping()
         case .repaired, .corrupt: world.marks.reach(.scrubFoundDamage)
-        case .checking, .failed, .unreadable: break
+        case .checking, .failed, .unreadable, .readable: break
         }
     }
 

@@ -299,6 +299,7 @@ final class MemberProcess: MemberHost {
         waitForReads()
         world.invariants.check(at: self)
         output.flush()
+        checkVerdictOnData()
         if let ending { return world.end(node, ending) }
         scheduleFlush()
         if world.buggify.fires(.spareTurn) { scheduleTurn() }

@@ -80,8 +80,10 @@ final class SimulatedNode {
         return process
     }
 
-    /// Whether the data directory has the marker file that prevents startup (StartDecision.swift).
-    var isSuperseded: Bool { !disk.files { $0.hasSuffix("/SUPERSEDED") }.isEmpty }
+    /// Whether the data directory has a marker file that prevents startup (StartDecision.swift).
+    var isSuperseded: Bool {
+        !disk.files { $0.hasSuffix("/SUPERSEDED") || $0.hasSuffix("/DIVERGED") }.isEmpty
+    }
 
     /// Whether the machine is not paused, even if it has no process.
     func isRunning(at now: Moment) -> Bool { pausedUntil <= now }

@@ -96,6 +96,7 @@ public struct PlantedBug: Sendable {
             (["anyPassword", "loginsEndWithLeader", "watchOfUsersRefused"], ["auth"]),
             (["cacheOvergrows"], ["single", "corruption"]),
             (["startNeedsSpace", "deletionNeedsSpace"], ["disk"]),
+            (["readErrorIsCorruption"], ["snapshot", "disk"]),
             (["skipUntold", "congestedWatchEnds"], ["watch"]),
             // Needs a scenario in which partitions last many election timeouts.
             (["leaderlessWatchStays"], ["slow", "watch"]),
@@ -185,6 +186,7 @@ public struct PlantedBug: Sendable {
                 "pageChecksumIgnored",
                 "Page checksums are not verified on read."
             ),
+            ("readErrorIsCorruption", "A page that the disk fails to read counts as corrupt."),
             ("tipNotCut", "Speculative pages are kept after leadership is lost."),
             (
                 "committedNotKept",

@@ -310,7 +310,8 @@ public final class World {
         case .disk(.full): return !hasData && faults.capacityBytes < 1 << 40
         case .disk(.failed(_, "read", _)): return faults.readErrors > 0
         case .disk(.failed): return faults.writeErrors + faults.syncErrors > 0
-        // Unreadable data is reported as corruption.
+        case .unreadablePage: return faults.readErrors > 0
+        // After a failed read of `db.meta`, the other files may seem not to fit.
         case .corrupt, .corruptPage: return hasUnrepairableCorruption || faults.readErrors > 0
         case .disk, .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .incompatible,
             .unfinished, .occupied, .logDirectoryMismatch, .logDivergence, .sqlite:
@@ -386,7 +387,7 @@ extension StorageError {
         switch self {
         case .corrupt, .corruptPage: true
         case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .disk, .incompatible,
-            .unfinished, .occupied, .logDirectoryMismatch, .sqlite, .logDivergence:
+            .unreadablePage, .unfinished, .occupied, .logDirectoryMismatch, .sqlite, .logDivergence:
             false
         }
     }

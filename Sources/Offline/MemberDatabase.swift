@@ -26,6 +26,8 @@ package enum MemberDatabase {
         } catch .corruptPage(page: let page, reason: let reason) {
             // Do not advise copying the file alone: the copy would be accepted with the corrupt page.
             throw .store(.corruptPage(page: page, reason: reason), directory: directory)
+        } catch .unreadablePage(page: let page, cause: let cause) {
+            throw .store(.unreadablePage(page: page, cause: cause), directory: directory)
         } catch {
             throw .refused(
                 "cannot tell whether the log beside \(path) has newer writes: \(error). To ignore the log, copy only "

@@ -159,6 +159,7 @@ package final class Recovery {
         let stored = StoredIdentity(
             Identity(clusterID: clusterID, memberID: member.id), peers: rows)
         try withStorageErrors(in: path) { () throws(StorageError) in
+            try store.directory.clearDiverged()
             try store.directory.setIdentity(stored)
         }
         return stored

@@ -67,7 +67,7 @@ package final class StoppedStore {
     /// They may have been acknowledged to clients without this member learning of the commit.
     package func applyUncommitted() throws(CommandError) -> Int {
         try withStorageErrors(in: directory.path) { () throws(StorageError) in
-            try opened.applyUncommitted()
+            try opened.applyUncommitted(hasDiverged: try directory.hasDiverged())
         }
     }
 
@@ -89,7 +89,7 @@ package final class StoppedStore {
 extension PageStore {
     /// Verifies the checksum of every page in the database file, with a progress display.
     ///
-    /// - Throws: `store` for the first corrupt page.
+    /// - Throws: `store` for the first corrupt or unreadable page.
     func checkAll(in directory: String) throws(CommandError) {
         let total = UInt64(checkpointState.pageCount)
         let progress = Progress("checking pages", total: total)
@@ -99,9 +99,7 @@ extension PageStore {
                 try scrub(from: page, count: 1 << 14)
             }
             if let bad = result.corruptPages.first {
-                throw .store(
-                    .corruptPage(page: bad, reason: "its bytes do not match their checksum"),
-                    directory: directory)
+                throw .store(result.error(of: bad), directory: directory)
             }
             next = result.nextPage
             progress.update(UInt64(page))

@@ -23,7 +23,8 @@ final class StoppedTables: TableTarget {
         path = store.directory.path
         pages = store.opened.pages
         let state = pages.committedState
-        index = state.index
+        // The log of a diverged store ends with entries that were not applied, and the new state must follow them.
+        index = max(state.index, store.opened.recovered.lastIndex)
         term = max(state.term, store.opened.recovered.hardState.term) + 1
     }
 

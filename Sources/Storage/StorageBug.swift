@@ -7,6 +7,8 @@
         case logNotSynced
         /// Pages are not compared with their checksums when they are read.
         case pageChecksumIgnored
+        /// A page that the disk fails to read is reported as corrupt.
+        case readErrorIsCorruption
         /// Uncommitted pages are kept when leadership is lost.
         case tipNotCut
         /// A key's version number is not reset when the key is deleted.

@@ -30,11 +30,13 @@ extension StorageError: CustomStringConvertible {
         case .corruptPage(let page, let reason):
             "page \(page) of the database file db (offset \(UInt64(max(page, 1) - 1) * 4096)) is corrupt: "
                 + reason
+        case .unreadablePage(let page, let cause):
+            "page \(page) of the database file db (offset \(UInt64(max(page, 1) - 1) * 4096)) cannot be read: "
+                + cause.description
         case .incompatible(let file, let found): "\(file) was written by another version: \(found)"
         case .logDivergence(let index, let member):
-            "log divergence: member \(String(member, radix: 16)) and this member have different entries at index "
-                + "\(index), both committed. This happens when disks are restored to different points in time; this "
-                + "member stops before data is lost. See \"Disk images\" in Troubleshooting.md"
+            "log divergence: \(member == 0 ? "a peer" : "member \(String(member, radix: 16))") and this member have "
+                + "committed different entries at or before index \(index)"
         case .unfinished(let directory):
             "\(directory) is incomplete: a restore, an import or a recovery did not finish. "
                 + "Run it again with the same flags"

@@ -11,6 +11,8 @@ public enum StorageError: Error, Equatable, Sendable {
     case corrupt(file: String, offset: UInt64, reason: String)
     /// A page of the database failed its checksum; `page` counts from 1.
     case corruptPage(page: UInt32, reason: String)
+    /// The disk failed to return a page of the database; its bytes may be intact, and a later read may succeed.
+    case unreadablePage(page: UInt32, cause: DiskError)
     /// The file is in a newer or unknown format.
     case incompatible(file: String, found: String)
     /// A store is being created in this directory, or its creation was interrupted.
@@ -19,7 +21,9 @@ public enum StorageError: Error, Equatable, Sendable {
     case occupied(directory: String)
     /// The data directory and its separate log directory do not belong together, or one of them is missing.
     case logDirectoryMismatch(reason: String)
-    /// Another member has a different entry at a committed index, so one of the disks was restored to an earlier state.
+    /// Another member has committed different entries up to `index`, so disks were restored to an earlier state.
+    ///
+    /// `member` is 0 if it is unknown.
     case logDivergence(index: UInt64, member: UInt64)
     /// SQLite returned an error with this result code.
     case sqlite(code: Int32, message: String)
@@ -39,7 +43,8 @@ public enum StorageError: Error, Equatable, Sendable {
         switch self {
         case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy: true
         case .disk(let error): error.isTransient
-        case .corrupt, .corruptPage, .incompatible, .unfinished, .occupied, .logDirectoryMismatch,
+        case .corrupt, .corruptPage, .unreadablePage, .incompatible, .unfinished, .occupied,
+            .logDirectoryMismatch,
             .logDivergence, .sqlite:
             false
         }

@@ -1,4 +1,4 @@
-"""test_cluster_disks.py: members whose disks are slow, fail, are damaged, or put back to another moment.
+"""test_cluster_disks.py: members whose disks are slow, fail or are damaged.
 
 Belongs here: what a cluster does about a bad disk, judged by history.py or by equal hashes.
 Never here: a full disk or damage of a node that is alone (test_faults.py), a lost disk
@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import random
 import re
-import shutil
 import signal
 import time
 from collections.abc import Iterator
@@ -300,42 +299,4 @@ def test_a_repair_waits_for_a_certificate_that_cannot_be_read(tmp_path: Path) ->
         victim.server_pair.cert.write_bytes(certificate)
         wait_until(lambda: "restarting the member" in victim.log(), "it starts anew")
         three.wait_agreed(three.members)
-        three.check_same()
-
-
-def test_a_member_that_meets_another_history_stops(tmp_path: Path) -> None:
-    """Images of three machines that ran, one of them taken 15 writes later than the others.
-
-    The two older ones agree anew on what the newest has otherwise. It took part no more, and never said why.
-    """
-    with Cluster(3) as three:
-        newest = three.members[three.leader()]
-        older = [member for member in three.members if member is not newest]
-        client = three.client(older[0])
-        client.put(b"k", b"in all images")
-        three.check_same()
-        for member in older:  # one at a time, so that the leader stays
-            member.pause()
-            shutil.copytree(member.data_dir, tmp_path / member.name, symlinks=True)
-            member.resume()
-        for number in range(15):
-            client.put(b"k", b"first %d" % number)
-        three.check_same()
-        for member in three.members:
-            member.process.kill()
-        for member in three.members:
-            member.wait_exit()
-        for member in older:
-            member.wipe()
-            shutil.copytree(tmp_path / member.name, member.data_dir, symlinks=True)
-            member.start(wait=False)
-        # Two elections, so that its terms are others even if the first history had one more, too.
-        leader = three.members[three.wait_agreed(older)]
-        three.hand_over(next(member for member in older if member is not leader))
-        for number in range(30):
-            client.put(b"k", b"second %d" % number)
-        newest.start(wait=False)
-        assert newest.wait_exit() != 0
-        assert "log divergence" in newest.log()
-        client.put(b"k", b"third")
         three.check_same()

@@ -21,9 +21,10 @@ final class Drill {
     let world: World
     var random: RandomStream
 
-    init(members: Int, seed: UInt64) throws {
+    /// - Parameter settings: further lines of the scenario.
+    init(members: Int, seed: UInt64, settings: String = "") throws {
         let scenario = try ScenarioParser.parse(
-            "members \(members)\nworkload kv", file: "drill.txt")
+            "members \(members)\n\(settings)\nworkload kv", file: "drill.txt")
         world = World(setup: Swarm.setup(scenario, seed: seed), keepsLines: false)
         world.checkScope = .ownChecks
         random = RandomStream(seed: seed, .faults, number: 9)

@@ -11,14 +11,17 @@ import Testing
 
 /// An operator's accident.
 enum PeerAccident: CaseIterable {
-    case lostFirstDisk, firstMemberSetBack, staleMember, clone, oldImage, secondMigration
+    case lostFirstDisk, firstMemberSetBack, staleMember, clone, oldImage, olderMajority
+    case secondMigration
 }
 
 extension Drill {
     /// The rule that the accident breaks; nil if all hold.
     static func run(_ accident: PeerAccident, seed: UInt64) throws -> String? {
         let beginsAlone = [.lostFirstDisk, .firstMemberSetBack, .staleMember].contains(accident)
-        let drill = try Drill(members: beginsAlone ? 1 : 3, seed: seed)
+        // A snapshot need not reveal that a few writes differ, so the leader keeps its log.
+        let settings = accident == .olderMajority ? "log retention=64M" : ""
+        let drill = try Drill(members: beginsAlone ? 1 : 3, seed: seed, settings: settings)
         defer { drill.world.release() }
         do {
             switch accident {
@@ -27,6 +30,7 @@ extension Drill {
             case .staleMember: try drill.startStaleMember()
             case .clone: try drill.startClone()
             case .oldImage: try drill.restoreOldImage()
+            case .olderMajority: try drill.revertMajority()
             case .secondMigration: try drill.migrateAgain()
             }
         } catch let broken as Broken {
@@ -118,6 +122,27 @@ extension Drill {
         try demand("all serve again", world.nodes.allSatisfy { writes($0) })
     }
 
+    /// Two members return on older disks and commit other writes, and then the only member with the lost ones starts.
+    private func revertMajority() throws {
+        let (newer, first, second) = try three()
+        for node in world.nodes { world.end(node, .killed) }
+        let (firstImage, secondImage) = (try image(of: first), try image(of: second))
+        for node in world.nodes { world.start(node) }
+        for _ in 0..<5 { try prepare("the first history", writes(newer)) }
+        pass(.seconds(1))
+        world.end(newer, .killed)
+        try restore(firstImage, on: first)
+        try restore(secondImage, on: second)
+        for node in [first, second] { world.start(node) }
+        for _ in 0..<20 { try prepare("the second history", writes(first)) }
+        world.start(newer)
+        // If the newer member has the higher term, it may be elected, and then the others stop.
+        try demand("both histories are kept", reaches { world.nodes.contains { $0.isSuperseded } })
+        pass(.seconds(5))
+        try demand(
+            "it stays down", world.nodes.allSatisfy { !$0.isSuperseded || $0.process == nil })
+    }
+
     /// Two members are rolled back, etcd commits more on them, and they migrate again beside the third one's old store.
     private func migrateAgain() throws {
         let rows = (0..<3).map {
@@ -184,6 +209,7 @@ struct PeerAccidentTests {
                 case .cloneAdmitted: (.clone, "a clone makes no majority")
                 case .lostEntriesUnnoticed: (.oldImage, "the leader reports the loss")
                 case .lostEntriesVote: (.oldImage, "no leader lacks committed entries")
+                case .otherHistoryOverwritten: (.olderMajority, "both histories are kept")
                 case .outdatedPagesAccepted: (.secondMigration, "etcd's writes are kept")
                 }
             let isFound = try PeerBug.$planted.withValue(bug) {

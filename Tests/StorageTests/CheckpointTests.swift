@@ -124,7 +124,10 @@ import TestSupport
             try checkpoint()
             Issue.record("the old image was not asked for")
         } catch {
-            guard case .corruptPage = error else { throw error }
+            switch error {
+            case .corruptPage where isReadable, .unreadablePage where !isReadable: break
+            default: throw error
+            }
         }
         #expect(reader != nil)
         reader = nil

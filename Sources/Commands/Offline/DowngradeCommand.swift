@@ -1,6 +1,7 @@
 // DowngradeCommand.swift: returns a stopped member's data directory to the layout that older releases read.
 // Belongs here: checks and messages. Never here: moving files (LayoutMove.swift).
 
+internal import Member
 internal import Offline
 internal import Settings
 internal import Storage
@@ -44,6 +45,9 @@ enum DowngradeCommand {
             throw .refused(
                 "a peer has shown that the store in \(root) does not belong to its cluster, and an older release would "
                     + "serve it. Nothing was changed. Let the member rejoin first")
+        }
+        guard !InputFile.isFile("\(layout.newFolder)/\(DataDirectory.divergedName)") else {
+            throw .refused(DataDirectory.divergenceAdvice(on: root))
         }
         guard !layout.isMemberMounted else {
             throw .refused(

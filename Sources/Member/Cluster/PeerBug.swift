@@ -14,6 +14,8 @@
         case lostEntriesUnnoticed
         /// A member is told of its lost entries, but still votes for candidates that lack them.
         case lostEntriesVote
+        /// A database that differs from the leader's is replaced, although it has committed writes of its own.
+        case otherHistoryOverwritten
         /// A migration from etcd continues with converted data that lacks entries which etcd has committed since.
         case outdatedPagesAccepted
 

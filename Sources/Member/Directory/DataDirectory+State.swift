@@ -10,6 +10,7 @@ extension DataDirectory {
 
     /// Classifies the files; like a normal start, this may repair the log.
     package func state() throws(StorageError) -> StoreFinding {
+        if try hasDiverged() { return .diverged }
         if try has(supersededPath) { return try hasBegunMigration() ? .diverged : .superseded }
         let isNew = try has(newMark)
         if try identity() != nil {

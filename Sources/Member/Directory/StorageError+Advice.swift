@@ -10,10 +10,8 @@ extension StorageError {
         case .disk(.locked(let path)):
             "another process uses this data directory (\(path) is locked): stop it, or give this "
                 + "one a --data-dir of its own"
-        case .disk(let error) where error.isMediaError:
-            "\(error). Check the disk with dmesg and smartctl; if it has recovered, restart. Otherwise, in a "
-                + "multi-member cluster, create an empty \(directory) on another disk and start with "
-                + "--initial-cluster-state=existing: the member rejoins. In a single-node cluster, restore a backup"
+        case .disk(let error) where error.isMediaError: mediaAdvice(on: directory)
+        case .unreadablePage: mediaAdvice(on: directory)
         case .disk(let error) where error.isUnsupported:
             "\(error): this file system lacks what a data directory needs: use a local disk"
         case .disk(.denied):
@@ -26,5 +24,11 @@ extension StorageError {
                 + "rejoins. In a single-node cluster, restore a backup"
         default: "\(self)"
         }
+    }
+
+    private func mediaAdvice(on directory: String) -> String {
+        "\(self). Check the disk with dmesg and smartctl; if it has recovered, restart. Otherwise, in a "
+            + "multi-member cluster, create an empty \(directory) on another disk and start with "
+            + "--initial-cluster-state=existing: the member rejoins. In a single-node cluster, restore a backup"
     }
 }

@@ -6,9 +6,9 @@ package import Storage
 
 /// The part of the database that is known to be corrupt.
 package enum Corruption: Equatable, Sendable {
-    /// These pages do not match their checksums.
+    /// These pages do not match their checksums, or cannot be read.
     case pages([UInt32])
-    /// The database differs from the leader's at an unknown location.
+    /// No page of the database may be reused.
     case everything
 
     func merged(with other: Corruption) -> Corruption {
@@ -21,7 +21,7 @@ package enum Corruption: Equatable, Sendable {
     /// The corruption that a storage error indicates; nil for other errors.
     package init?(_ error: StorageError) {
         switch error {
-        case .corruptPage(let page, _): self = .pages([page])
+        case .corruptPage(let page, _), .unreadablePage(let page, _): self = .pages([page])
         case .corrupt: self = .everything
         case .tooLarge, .queueFull, .recovering, .changedInMemory, .busy, .disk, .incompatible,
             .sqlite, .unfinished, .occupied, .logDirectoryMismatch,
@@ -33,6 +33,8 @@ package enum Corruption: Equatable, Sendable {
 
 struct Repair {
     private(set) var corruption: Corruption?
+    /// Whether wrong bytes were seen; otherwise `corruption` has only pages that the disk failed to read.
+    private(set) var isProven = false
     /// Whether this member has stopped applying entries until it restarts, because an entry needs a corrupt page.
     private(set) var isStalled = false
     /// The number of repairs begun since the replica started.
@@ -40,10 +42,11 @@ struct Repair {
     private var nextAttempt = Tick(milliseconds: 0)
 
     /// Records corruption and makes a repair due immediately; returns false if it was already known.
-    mutating func add(_ more: Corruption, now: Tick) -> Bool {
+    mutating func add(_ more: Corruption, isProven: Bool = true, now: Tick) -> Bool {
         let all = corruption?.merged(with: more) ?? more
-        guard all != corruption else { return false }
+        guard all != corruption || isProven && !self.isProven else { return false }
         corruption = all
+        if isProven { self.isProven = true }
         nextAttempt = now
         return true
     }
@@ -77,6 +80,7 @@ struct Repair {
         }
         let bad = all.filter { !pages.contains($0) }
         self.corruption = bad.isEmpty ? nil : .pages(bad)
+        if bad.isEmpty { isProven = false }
         return bad.isEmpty
     }
 }

@@ -1,4 +1,4 @@
-// Replica+Corruption.swift: handles and repairs corrupt pages.
+// Replica+Corruption.swift: handles and repairs corrupt and unreadable pages.
 // Belongs here: how a member reacts to corruption of its own database. Never here: detecting it (Storage,
 // CheckpointWork.swift), fetching pages (SnapshotExchange.swift).
 // Source: Replication.md, "Corruption and repair".
@@ -7,16 +7,19 @@
 //   detected --> fetches these pages --> continues, or restarts if it was stalled
 //                  \--(the chosen member lacks that version)--> fetches a snapshot with them --> restarts
 //                  \--(the transfer fails)--> tries the next member
-//   detected --(single-node cluster)--> alarm CORRUPT
+//   detected --(a page was only unreadable, and a later read succeeds)--> continues, or restarts if it was stalled
+//   detected --(single-node cluster, a checksum is wrong)--> alarm CORRUPT
 //   detected --(single-node cluster, a committed entry cannot be applied)--> exits rather than serve stale data
 //
 // The alarm CORRUPT blocks all writes in the cluster (Rules.md M4), so it is not raised if other members have the data.
 // Only this member is then affected: /readyz fails, a metric and the log report the corruption, and the member serves
 // no corrupt data. The repair clears all of these.
 //
-// A database that differs from the leader's counts as corrupt too. To detect that, each entry's page changes carry the
-// hash of the whole database. A member compares it with its own hash when it applies the entry.
+// Each entry's page changes carry the hash of the whole database, which a member compares with its own. A database that
+// differs although its pages match their checksums is not corrupt: it has another history, and may be the only copy.
 
+package import Calls
+internal import Etcd
 internal import Raft
 package import Storage
 
@@ -26,7 +29,8 @@ extension Replica {
 
     /// Records corruption, so that the next `repairIfDue` acts on it.
     package func noteCorruption(_ more: Corruption, because error: StorageError) {
-        guard repair.add(more, now: now) else { return }
+        let isProven = if case .unreadablePage = error { false } else { true }
+        guard repair.add(more, isProven: isProven, now: now) else { return }
         status.hasLocalCorruption = true
         output.report(.corrupt(error))
     }
@@ -38,10 +42,18 @@ extension Replica {
         }
     }
 
+    /// The status of a request that needed a bad page; call `checkForCorruption` first, because SQLite hides the cause.
+    func badPageStatus(_ error: StorageError) -> RPCStatus {
+        corruption != nil && !repair.isProven ? error.unavailableStatus : EtcdError.corrupt.status
+    }
+
     func repairIfDue() {
         guard let corruption = repair.takeDue(now: now, pause: settings.electionTimeoutMilliseconds)
         else { return }
-        guard !isOnlyMember else { return background.raiseCorrupt() }
+        guard !isOnlyMember else {
+            if repair.isProven { background.raiseCorrupt() }
+            return
+        }
         if node.role == .leader {
             transferLeadershipToBest(reason: "this member's database is corrupt")
         }
@@ -50,7 +62,7 @@ extension Replica {
         if output.repair(corruption, from: other) { repair.noteAttempt() }
     }
 
-    /// Handles pages that were repaired with another member's copies.
+    /// Handles pages that were repaired with another member's copies, or have become readable again.
     ///
     /// - Parameter remaining: further corrupt pages that were found and not repaired.
     package func pagesRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) {
@@ -84,7 +96,8 @@ extension Replica {
     /// Applies an entry; on corruption, returns false and stops applying entries until the repair.
     ///
     /// - Throws: storage errors other than corruption. A single-node cluster throws on corruption too: it cannot lead
-    ///   without applying the entry, so it would raise no alarm, accept no writes, and serve stale reads.
+    ///   without applying the entry, so it would raise no alarm, accept no writes, and serve stale reads. An entry that
+    ///   does not fit intact pages throws `logDivergence`.
     func applyUnlessCorrupt(_ entry: Entry) throws(StorageError) -> Bool {
         guard !repair.isStalled else { return false }
         do throws(StorageError) {
@@ -93,14 +106,34 @@ extension Replica {
         } catch {
             guard let more = Corruption(error) else { throw error }
             guard !isOnlyMember else { throw error.withRestoreAdvice }
+            if case .corrupt = error, hasOwnHistory {
+                throw .logDivergence(
+                    index: entry.id.index.rawValue, member: node.leader?.rawValue ?? 0)
+            }
             repair.stall()
             noteCorruption(more, because: error)
             return false
         }
     }
+
+    /// Whether the database has committed changes that replacing it could lose.
+    ///
+    /// A restored store has no incarnation until the first leader's batch. Until then it may differ from the leader's
+    /// only because another version of SQLite built it, and a snapshot replaces it.
+    private var hasOwnHistory: Bool {
+        #if SIMULATION
+            if PeerBug.otherHistoryOverwritten.isPlanted { return false }
+        #endif
+        return status.incarnation != 0
+    }
 }
 
 extension StorageError {
+    /// The status of a request that may succeed later, or on another member.
+    package var unavailableStatus: RPCStatus {
+        RPCStatus(.unavailable, "etcdserver: the store cannot be read: \(self)")
+    }
+
     /// This corruption error with advice to restore a backup, for use when no other member has a copy.
     fileprivate var withRestoreAdvice: StorageError {
         let advice =

@@ -168,7 +168,7 @@ extension Replica {
     private func fail(_ origin: RequestOrigin, after error: StorageError) {
         output.report(.requestFailed(error))
         checkForCorruption()
-        fail(origin, .corrupt)
+        deliver(.failure(badPageStatus(error)), to: origin)
     }
 
     /// Sends responses that were computed on the tip, once the entries that they may depend on are committed.

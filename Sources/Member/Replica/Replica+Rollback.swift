@@ -82,7 +82,7 @@ extension Replica {
                 begun > 0 ? EtcdError.requestTooLarge.status : EtcdError.tooManyRequests.status
             case (.queueFull, _), (.recovering, _), (.busy, _): EtcdError.tooManyRequests.status
             case (.disk(.full), _): EtcdError.noSpace.status
-            default: EtcdError.corrupt.status
+            default: badPageStatus(error)
             }
         failBatch(
             requests, responses + due.renewalResponses + due.lateKeepAlives.map(\.response), reason)

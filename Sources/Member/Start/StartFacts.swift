@@ -9,7 +9,7 @@ package enum StoreFinding: CaseIterable, Sendable {
     case member
     /// A store, and a marker left when a peer showed that the store does not match the running cluster.
     case superseded
-    /// Like `superseded`, but for a migrated store: after a rollback or restore, the peer may be the outdated one.
+    /// Like `superseded`, but the peer may be the outdated one: the store was migrated, or has committed other writes.
     case diverged
     /// No store, but a record that peers refused this member as an initial member.
     case refused

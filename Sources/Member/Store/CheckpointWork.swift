@@ -15,10 +15,12 @@ package enum CheckpointReport {
     case failed(StorageError)
     /// A corrupt page in the file was rewritten from an intact copy in memory.
     case repaired(page: UInt32)
-    /// A corrupt page has no intact copy in memory and must be fetched from another member.
+    /// A corrupt or unreadable page has no intact copy in memory.
     case corrupt(page: UInt32)
     /// The scrub, which verifies the database file in the background, could not read the file.
     case unreadable(StorageError)
+    /// Pages that the disk had failed to read were read again, and match their checksums.
+    case readable(pageCount: Int)
 }
 
 /// Writes committed pages to the database file and truncates the log.
@@ -48,6 +50,7 @@ package final class CheckpointWork: @unchecked Sendable {
         var isEnding = false
         /// Whether the member restarts within this process after the shutdown.
         var restarts = false
+        var unreadable = UnreadablePages()
     }
 
     private let pages: PageStore
@@ -103,6 +106,7 @@ package final class CheckpointWork: @unchecked Sendable {
         case .diskFull(let isFull): setDiskFull(isFull)
         // A single-node cluster has no lagging members to retain log for.
         case .membersChanged(let rows, _): withSpace { $0.isSingleNode = rows.count == 1 }
+        case .corrupt(.unreadablePage(let page, _)): withShared { $0.unreadable.add(page) }
         default: break
         }
     }
@@ -209,6 +213,7 @@ package final class CheckpointWork: @unchecked Sendable {
     /// Scrubs some pages and checks disk space; returns true if a checkpoint is due.
     private func check() -> Bool {
         report(.checking)
+        rereadPages()
         scrub()
         checkSpace()
         return pace.check(at: pages, log, trend: &trend, space: withSpace { $0 })
@@ -221,26 +226,58 @@ package final class CheckpointWork: @unchecked Sendable {
         do throws(StorageError) {
             let result = try pages.scrub(from: scrubPage, count: count)
             scrubPage = result.nextPage ?? 1
-            repair(result.corruptPages)
+            repair(result)
         } catch {
             report(.unreadable(error))
             scrubPage = 1
         }
     }
 
-    /// Rewrites corrupt pages that have an intact copy in memory, and reports the rest to the replica.
-    func repair(_ badPages: [UInt32]) {
-        for page in badPages { repair(page) }
+    /// Reads the pages that the disk failed to read, up to the next failure, and tells the replica which are intact.
+    private func rereadPages() {
+        var intact: Set<UInt32> = []
+        for page in withShared({ $0.unreadable.due() }) {
+            guard let result = reread(page) else {
+                withShared { $0.unreadable.postpone(page) }
+                break
+            }
+            // Remove the page before the replica hears of it, so that its next failure queues it again.
+            withShared { $0.unreadable.remove(page) }
+            if result.corruptPages.isEmpty {
+                intact.insert(page)
+            } else {
+                notify(.corrupt(result.error(of: page)))
+            }
+        }
+        guard !intact.isEmpty else { return }
+        report(.readable(pageCount: intact.count))
+        notify(.repaired(intact, remaining: []))
     }
 
-    private func repair(_ page: UInt32) {
+    /// Verifies one page of the file; nil if it is still unknown whether the page is intact.
+    private func reread(_ page: UInt32) -> ScrubResult? {
+        do throws(StorageError) {
+            let result = try pages.scrub(from: page, count: 1)
+            return result.readErrors.isEmpty && result.postponedPages == 0 ? result : nil
+        } catch {
+            report(.unreadable(error))
+            return nil
+        }
+    }
+
+    /// Rewrites corrupt pages that have an intact copy in memory, and reports the rest to the replica.
+    func repair(_ result: ScrubResult) {
+        for page in result.corruptPages { repair(page, after: result.error(of: page)) }
+    }
+
+    private func repair(_ page: UInt32, after failure: StorageError) {
         do throws(StorageError) {
             if try pages.repairFromMemory(page) { return report(.repaired(page: page)) }
         } catch {
             note(error)
         }
         report(.corrupt(page: page))
-        notify(.corrupt(.corruptPage(page: page, reason: "its bytes in the file have changed")))
+        notify(.corrupt(failure))
     }
 
     /// Releases the log retained for lagging members when disk space becomes low.
@@ -353,12 +390,12 @@ package final class CheckpointWork: @unchecked Sendable {
         notify(.logReleased(before: LogIndex(log.firstIndex)))
     }
 
-    // A checkpoint is retried after a corrupt page or a transient error, such as a full disk. Other errors are fatal.
+    // A checkpoint is retried after a bad page or a transient error, such as a full disk. Other errors are fatal.
     private func note(_ error: StorageError, hasIntent: Bool = false) {
         report(.failed(error))
         withSpace { $0.failed(error, hasIntent: hasIntent) }
         switch error {
-        case .corruptPage: notify(.corrupt(error))
+        case .corruptPage, .unreadablePage: notify(.corrupt(error))
         default: if !error.isTransient { notify(.logFailed(error)) }
         }
     }

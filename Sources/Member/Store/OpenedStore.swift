@@ -108,9 +108,18 @@ package struct OpenedStore {
     /// Applies the entries that are not known to be committed; returns their number.
     ///
     /// Only for a stopped member: the cluster may have discarded these entries.
-    package func applyUncommitted() throws(StorageError) -> Int {
+    /// - Parameter hasDiverged: whether the log may end with entries of another history, which are left out.
+    package func applyUncommitted(hasDiverged: Bool = false) throws(StorageError) -> Int {
         var parts = BatchParts()
-        for entry in entries { try Self.publish(entry, &parts, on: pages) }
+        for (position, entry) in entries.enumerated() {
+            do throws(StorageError) {
+                try Self.publish(entry, &parts, on: pages)
+            } catch {
+                guard case .corrupt = error, hasDiverged else { throw error }
+                pages.discard(after: pages.committedState.index)
+                return position
+            }
+        }
         return entries.count
     }
 

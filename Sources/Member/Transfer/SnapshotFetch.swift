@@ -41,7 +41,7 @@ package final class SnapshotFetch {
 
     /// - Parameters:
     ///   - directory: the store's directory.
-    ///   - notify: reports repairs, fatal write errors and outdated snapshots to the replica.
+    ///   - notify: reports repairs, fatal errors and outdated snapshots to the replica.
     package init(
         _ corruption: Corruption?, of pages: PageStore, _ log: LogStore, disk: any Disk,
         directory: String,
@@ -89,10 +89,26 @@ package final class SnapshotFetch {
             }
             try staging.begin(state)
         case (.staging(let staging), .pages(let bytes)): try staging.add(bytes)
-        case (.staging(let staging), .end): return .complete(try staging.finish())
+        case (.staging(let staging), .end): return .complete(try finishSnapshot(staging))
         default: return .unexpected
         }
         return .more
+    }
+
+    /// Completes a snapshot, unless installing it would erase committed writes, which stops the replica.
+    ///
+    /// A store without an incarnation has no such writes (`Replica.hasOwnHistory`).
+    private func finishSnapshot(_ staging: SnapshotStaging) throws(StorageError) -> StoreState {
+        #if SIMULATION
+            if PeerBug.otherHistoryOverwritten.isPlanted { return try staging.finish() }
+        #endif
+        let hasHistory = try LoopStore(pages: pages) { _ in }.incarnation() != 0
+        do throws(StorageError) {
+            return try staging.finish(continuing: hasHistory ? pages : nil)
+        } catch {
+            if case .logDivergence = error { notify(.logFailed(error)) }
+            throw error
+        }
     }
 
     /// Repairs the pages that the peer sent, and requests a full snapshot if any remain corrupt.

@@ -20,7 +20,8 @@ struct SnapshotTrust {
         case .busy:
             failures += 1
             if failures == Self.failuresMax { isDistrusted = true }
-        case .tooLarge, .queueFull, .recovering, .changedInMemory, .disk, .incompatible,
+        case .tooLarge, .queueFull, .recovering, .changedInMemory, .disk, .unreadablePage,
+            .incompatible,
             .unfinished, .occupied, .logDirectoryMismatch, .sqlite, .logDivergence:
             break
         }

@@ -71,6 +71,8 @@ extension DataLayout {
         case .store(.refused): "\(BootstrapError.refusedBefore(file: "\(folder)/REFUSED"))"
         case .store(.superseded):
             "\(BootstrapError.superseded(supersession(), marker: "\(folder)/SUPERSEDED"))"
+        case .store(.diverged) where InputFile.isFile("\(folder)/\(DataDirectory.divergedName)"):
+            DataDirectory.divergenceAdvice(on: root)
         case .store(.diverged):
             "\(BootstrapError.diverged(supersession(), marker: "\(folder)/SUPERSEDED"))"
         case .store, .etcd, .peers:

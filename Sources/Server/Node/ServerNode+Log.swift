@@ -52,10 +52,7 @@ extension ServerNode {
                 metadata: ["to": "\(target.idText)", "reason": "\(reason)"])
         // MembershipLog logs these.
         case .membersChanged, .removed: break
-        case .corrupt(let error):
-            logger.error(
-                "the database is corrupt: repairing it from another member, if there is one",
-                metadata: ["error": "\(error)"])
+        case .corrupt(let error): log(badPage: error, logger)
         case .repaired: logger.info("repaired the database")
         case .otherIncarnation(let member): log(otherIncarnationOf: member, logger)
         case .logWentBackwards(let member, let acknowledged, let last):
@@ -96,6 +93,16 @@ extension ServerNode {
         case .quotaReached(false): logger.info("the database is below the quota again")
         case .format(let format, let isAccepted): log(format, isAccepted: isAccepted, logger)
         }
+    }
+
+    private static func log(badPage error: StorageError, _ logger: Logger) {
+        let message: Logger.Message =
+            if case .unreadablePage = error {
+                "cannot read a database page: retrying, and repairing it from another member, if there is one"
+            } else {
+                "the database is corrupt: repairing it from another member, if there is one"
+            }
+        logger.error(message, metadata: ["error": "\(error)"])
     }
 
     private static func log(otherIncarnationOf member: MemberID, _ logger: Logger) {
@@ -143,6 +150,10 @@ extension ServerNode {
             logger.warning(
                 "rewrote a corrupt page of the database file",
                 metadata: ["page": "\(page)"])
+        case .readable(let pageCount):
+            logger.info(
+                "database pages are readable again, and intact", metadata: ["pages": "\(pageCount)"]
+            )
         case .checking, .corrupt: break
         case .unreadable(let error):
             logger.error(

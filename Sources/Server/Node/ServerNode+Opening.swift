@@ -115,6 +115,18 @@ extension ServerNode {
         }
     }
 
+    /// Makes later starts refuse a store that has committed other writes than its peers, and logs the remedies.
+    static func keepDivergedStore(in directory: DataDirectory, _ logger: Logger) {
+        do throws(StorageError) {
+            try directory.markDiverged()
+        } catch {
+            logger.error(
+                "cannot record the log divergence; copy the data directory before this member restarts",
+                metadata: ["error": "\(error)"])
+        }
+        logger.critical("\(DataDirectory.divergenceAdvice(on: directory.root))")
+    }
+
     /// Runs `body`, and adds the data directory's path to any storage error.
     static func storing<Result>(
         in directory: DataDirectory, _ body: () throws(StorageError) -> Result

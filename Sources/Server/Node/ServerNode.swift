@@ -134,8 +134,8 @@ final class ServerNode {
             mailboxes: loops.mailboxes, peers: peers,
             meter: ReplicaMeter(configuration, metrics: metrics, logger: logger),
             events: ServerNode.listener(
-                settings.member, initialMembers: configuration.initialCluster.count, checkpoints,
-                portOpener, peers, clusterFiles, group, metrics, membership, logger, ended))
+                settings.member, configuration, directory, checkpoints, portOpener, peers,
+                clusterFiles, group, metrics, membership, logger, ended))
         member = try ServerNode.storing(in: directory) { [inbox] () throws(StorageError) in
             try HostedMember(
                 settings, on: opened, in: directory, preVote: configuration.preVote, inbox: inbox,
@@ -291,12 +291,14 @@ final class ServerNode {
 
     /// Returns the handler for replica events, which runs on the replica's loop.
     private static func listener(
-        _ member: MemberRow, initialMembers: Int, _ checkpoints: CheckpointWork,
-        _ portOpener: ClientPortOpener, _ peers: PeerNetwork, _ files: ClusterFiles?,
-        _ group: MultiThreadedEventLoopGroup, _ metrics: Metrics, _ membership: MembershipLog,
-        _ logger: Logger, _ ended: @escaping @Sendable (NodeExitReason) -> Void
+        _ member: MemberRow, _ configuration: Configuration, _ directory: DataDirectory,
+        _ checkpoints: CheckpointWork, _ portOpener: ClientPortOpener, _ peers: PeerNetwork,
+        _ files: ClusterFiles?, _ group: MultiThreadedEventLoopGroup, _ metrics: Metrics,
+        _ membership: MembershipLog, _ logger: Logger,
+        _ ended: @escaping @Sendable (NodeExitReason) -> Void
     ) -> @Sendable (ReplicaEvent) -> Void {
-        { event in
+        let initialMembers = configuration.initialCluster.count
+        return { event in
             log(event, logger)
             checkpoints.handle(event)
             peers.handle(event)
@@ -328,8 +330,10 @@ final class ServerNode {
                 membership.logRemoval()
                 // Wait a second: this member may be serving the removal request, and still has to send the response.
                 group.next().scheduleTask(in: .seconds(1)) { ended(.removed) }
-            // Deferred until after this turn, so that its peer messages are sent before the connections close.
-            case .stopped: peers.group.next().execute { ended(.failed) }
+            case .stopped(let error):
+                if case .logDivergence = error { keepDivergedStore(in: directory, logger) }
+                // Deferred until after this turn, so that its peer messages are sent before the connections close.
+                peers.group.next().execute { ended(.failed) }
             case .repaired(restarts: true): ended(.reinstall)
             default: break
             }

@@ -3,6 +3,7 @@
 
 package import Calls
 internal import Etcd
+internal import Member
 internal import Storage
 
 package struct CallFailure: Error, Equatable {
@@ -23,9 +24,10 @@ package struct CallFailure: Error, Equatable {
         case .tooLarge: status = EtcdError.responseTooLarge.status
         case .queueFull, .recovering, .changedInMemory, .busy:
             status = EtcdError.tooManyRequests.status
-        case .disk, .incompatible, .sqlite, .unfinished, .occupied, .logDirectoryMismatch,
+        case .disk, .unreadablePage, .incompatible, .sqlite, .unfinished, .occupied,
+            .logDirectoryMismatch,
             .logDivergence:
-            status = RPCStatus(.unavailable, "etcdserver: the store cannot be read: \(error)")
+            status = error.unavailableStatus
         }
     }
 }

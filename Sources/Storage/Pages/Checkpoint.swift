@@ -82,8 +82,8 @@ public final class Checkpoint {
 
     /// Does the next step, which writes at most `pages` pages or checksums and may sync; returns true when complete.
     ///
-    /// - Throws: `disk(.full)` if pages or checksums did not fit, or `corruptPage` if a reader still needs the file's
-    ///   old copy of a page and that copy is unreadable. In both cases, drop this checkpoint and begin another later.
+    /// - Throws: `disk(.full)` if pages or checksums did not fit, or `corruptPage` or `unreadablePage` for the file's
+    ///   old copy of a page that a reader still needs. In these cases, drop this checkpoint and begin another later.
     ///   Any other failure, including a full disk for db.meta, is permanent: the store refuses further checkpoints, and
     ///   the next startup repairs the file by replaying the log. Do not call `step` again after any error.
     public func step(pages limit: Int) throws(StorageError) -> Bool {
@@ -103,7 +103,7 @@ public final class Checkpoint {
             // A full disk loses no data: a later checkpoint writes these pages again.
             case .disk(.full) where phase != .meta: throw error
             // A corrupt old copy is not fatal either: once no reader needs it, a later checkpoint overwrites it.
-            case .corruptPage: throw error
+            case .corruptPage, .unreadablePage: throw error
             default: throw store.failCheckpoint(error)
             }
         }

@@ -10,8 +10,8 @@ extension PageStore {
     /// Used by followers and by redo. An open writer connection must be reopened afterwards, because SQLite's page
     /// cache is then stale (Pages.md, trap 11).
     /// - Throws: `corrupt` if the payload is malformed or the resulting database hash differs from the leader's;
-    ///   `incompatible` if a newer version wrote it; `disk` or `corruptPage` if a page that it patches is unreadable or
-    ///   corrupt in memory. The tip is unchanged after an error.
+    ///   `incompatible` if a newer version wrote it; `disk`, `unreadablePage` or `corruptPage` for a page that it
+    ///   patches. The tip is unchanged after an error.
     public func apply(index: UInt64, term: UInt64, payload: [UInt8]) throws(StorageError) {
         precondition(
             index > batches.tip.index, "index \(index) is not after the tip \(batches.tip.index)")

@@ -136,7 +136,7 @@ extension PageStore {
         whileLoading()
     }
 
-    /// Retries a failed read once; a second I/O error is recorded as corruption, so that the page gets repaired.
+    /// Retries a failed read once; a second I/O error is recorded, so that the page is checked again or repaired.
     private func retryRead(
         _ page: UInt32, into buffer: UnsafeMutableRawBufferPointer
     ) throws(StorageError) {
@@ -144,9 +144,14 @@ extension PageStore {
             try files.read(from: page, into: buffer)
         } catch {
             guard case .failed = error else { throw .disk(error) }
-            let corruption = StorageError.corruptPage(page: page, reason: "\(error)")
-            recordFailure(corruption)
-            throw corruption
+            #if SIMULATION
+                if StorageBug.readErrorIsCorruption.isPlanted {
+                    throw .corruptPage(page: page, reason: "\(error)")
+                }
+            #endif
+            let failure = StorageError.unreadablePage(page: page, cause: error)
+            recordFailure(failure)
+            throw failure
         }
     }
 

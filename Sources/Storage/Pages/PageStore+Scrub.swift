@@ -13,6 +13,14 @@ public struct ScrubResult: Equatable, Sendable {
     public var corruptPages: [UInt32]
     /// The number of pages whose failed check proves nothing, because a checkpoint may have changed them in the file.
     public var postponedPages: Int
+    /// The disk's error for each of `corruptPages` that could not be read, and so may well be intact.
+    public var readErrors: [UInt32: DiskError] = [:]
+
+    /// What is wrong with one of `corruptPages`.
+    public func error(of page: UInt32) -> StorageError {
+        if let cause = readErrors[page] { return .unreadablePage(page: page, cause: cause) }
+        return .corruptPage(page: page, reason: "its bytes do not match their checksum")
+    }
 }
 
 /// A copy of a page that one member sends to another.
@@ -37,7 +45,7 @@ extension PageStore {
     /// Reads pages from the file, bypassing the page store's cache, and verifies their checksums.
     ///
     /// Call from any one thread at a time; the caller sets the pace. Readers, the writer and a checkpoint may run
-    /// concurrently. An unreadable page counts as corrupt.
+    /// concurrently.
     /// - Throws: `disk` for failures other than I/O errors.
     public func scrub(from page: UInt32, count: Int) throws(StorageError) -> ScrubResult {
         precondition(page > 0 && count > 0, "\(count) pages from \(page)")
@@ -63,19 +71,20 @@ extension PageStore {
         _ result: inout ScrubResult
     ) throws(StorageError) {
         let expected = expected(first, count)
-        let isRead = try readPages(first, count, to: buffer)
+        let isRead = try readPages(first, count, to: buffer) == nil
         for position in 0..<count {
             let page = first + UInt32(position)
             let bytes = buffer + position * PageLimits.pageBytes
             let image = expected.images[position]
             // One bad page can fail the whole read, so retry each page separately.
-            let isReadable = isRead ? true : try readPages(page, 1, to: bytes)
+            let readError: DiskError? = isRead ? nil : try readPages(page, 1, to: bytes)
             result.pagesRead += 1
-            if isReadable && !image.isSuspect && PageHash.hash(page: page, bytes) == image.hash {
+            if readError == nil, !image.isSuspect, PageHash.hash(page: page, bytes) == image.hash {
                 continue
             }
             if isMismatchConclusive(page, image.index, expected.base) {
                 result.corruptPages.append(page)
+                result.readErrors[page] = readError
             } else {
                 result.postponedPages += 1
             }
@@ -89,18 +98,18 @@ extension PageStore {
         }
     }
 
-    /// Reads consecutive pages; returns false on an I/O error.
+    /// Reads consecutive pages; returns the I/O error, if any.
     private func readPages(
         _ first: UInt32, _ count: Int, to buffer: UnsafeMutableRawPointer
-    ) throws(StorageError) -> Bool {
+    ) throws(StorageError) -> DiskError? {
         let bytes = UnsafeMutableRawBufferPointer(
             start: buffer, count: count * PageLimits.pageBytes)
         do throws(DiskError) {
             try files.read(from: first, into: bytes)
-            return true
+            return nil
         } catch {
             guard case .failed = error else { throw .disk(error) }
-            return false
+            return error
         }
     }
 
@@ -137,8 +146,8 @@ extension PageStore {
     ///   - page: the 1-based page number.
     ///   - limit: the maximum acceptable index of the entry that last changed the page.
     /// - Returns: nil if this member has no such version.
-    /// - Throws: `corruptPage` or `disk` if the local copy cannot be read; `recovering` or `queueFull` like
-    ///   `openSnapshot`.
+    /// - Throws: `corruptPage`, `unreadablePage` or `disk` if the local copy cannot be read; `recovering` or
+    ///   `queueFull` like `openSnapshot`.
     public func image(
         of page: UInt32, notAfter limit: UInt64 = .max
     ) throws(StorageError) -> PageImage? {
@@ -153,7 +162,7 @@ extension PageStore {
         var index = lastChange(of: page, at: state.index)
         if index > limit {
             let image = baseImage(table[page])
-            guard image.index <= limit, !image.isSuspect, try readPages(page, 1, to: buffer),
+            guard image.index <= limit, !image.isSuspect, try readPages(page, 1, to: buffer) == nil,
                 PageHash.hash(page: page, buffer) == image.hash
             else { return nil }
             index = image.index

@@ -38,8 +38,8 @@ public final class SnapshotSource {
 
     /// Returns the next chunk, at most `bytesMax` long unless a single page exceeds that; nil at the end.
     ///
-    /// - Throws: `corruptPage` or `disk` if a page cannot be read. Earlier chunks remain valid, and the receiver must
-    ///   get the rest from another member.
+    /// - Throws: `corruptPage`, `unreadablePage` or `disk`. Earlier chunks remain valid, and the receiver must get
+    ///   the rest from another member.
     public func next(bytesMax: Int) throws(StorageError) -> [UInt8]? {
         var writer = SnapshotChunkWriter()
         store.readers.enter(slot)

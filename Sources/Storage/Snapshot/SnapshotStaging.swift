@@ -274,14 +274,16 @@ public final class SnapshotStaging {
 
     /// Verifies the snapshot after the sender's last chunk, and marks it for installation at the next startup.
     ///
+    /// - Parameter store: a store whose committed entries the snapshot must include; nil to replace any history.
     /// - Returns: the state of the database after installation.
     /// - Throws:
+    ///   - `logDivergence` if the snapshot contradicts `store`. The snapshot is dropped.
     ///   - `corrupt` if the staged and local pages do not add up to the sender's database. The snapshot is dropped, and
     ///     the next attempt is a full transfer.
     ///   - `busy` if no attempt is active, or if the local file is now newer than the snapshot, which is then dropped.
     ///   - `disk` as in `save`, or if a file cannot be read. Also `disk` if the database has no space to grow, in which
     ///     case the snapshot is dropped.
-    public func finish() throws(StorageError) -> StoreState {
+    public func finish(continuing store: PageStore? = nil) throws(StorageError) -> StoreState {
         let state = try current()
         switch try verify(state) {
         case .complete: break
@@ -291,6 +293,10 @@ public final class SnapshotStaging {
         case .inconsistent(let reason):
             try startOver()
             throw .corrupt(file: folder, offset: 0, reason: "the snapshot is incomplete: \(reason)")
+        }
+        if let index = try store?.contradictedIndex(by: state, pages) {
+            try startOver()
+            throw .logDivergence(index: index, member: 0)
         }
         try checkSpace(for: state, reserving: 0)
         newest = state

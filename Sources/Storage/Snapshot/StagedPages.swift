@@ -1,7 +1,7 @@
 // StagedPages.swift: the append-only file of received snapshot pages, and its in-memory index.
 // Belongs here: records and their lookup table. Never here: the progress of the transfer (SnapshotStaging.swift).
 // Source of the layout: Docs.docc/Pages.md, "incoming". If a page was received twice, the later record wins.
-// The index takes 12 bytes per database page, about a third of what the page store's own table of pages takes.
+// The index takes 20 bytes per database page, about half of what the page store's own table of pages takes.
 
 internal import CChecksum
 
@@ -18,6 +18,8 @@ final class StagedPages {
     private var recordNumbers: [UInt32] = []
     /// The hash of each staged page; indexed by page number minus one.
     private var hashes: [UInt64] = []
+    /// The log index of each staged page's last change; indexed by page number minus one.
+    private var lastChanges: [UInt64] = []
 
     /// Starts with no records, ignoring the file's existing contents.
     init(file: any DiskFile) {
@@ -47,6 +49,7 @@ final class StagedPages {
         guard missing > 0 else { return }
         recordNumbers.append(contentsOf: repeatElement(0, count: missing))
         hashes.append(contentsOf: repeatElement(0, count: missing))
+        lastChanges.append(contentsOf: repeatElement(0, count: missing))
     }
 
     private func register(_ header: SnapshotPageHeader) {
@@ -54,6 +57,7 @@ final class StagedPages {
         count += 1
         recordNumbers[Int(header.page) - 1] = count
         hashes[Int(header.page) - 1] = header.hash
+        lastChanges[Int(header.page) - 1] = header.index
     }
 
     /// The hash of a staged page, or nil if it is not staged; pages count from 1.
@@ -61,6 +65,11 @@ final class StagedPages {
         let position = Int(page) - 1
         guard position < recordNumbers.count, recordNumbers[position] != 0 else { return nil }
         return hashes[position]
+    }
+
+    /// The hash of a staged page that was last changed after `index`; nil for any other page.
+    func hash(of page: UInt32, changedAfter index: UInt64) -> UInt64? {
+        hash(of: page).flatMap { lastChanges[Int(page) - 1] > index ? $0 : nil }
     }
 
     /// Appends encoded records to the file and the index; if the write fails, the index is unchanged.
@@ -77,6 +86,7 @@ final class StagedPages {
         count = 0
         recordNumbers = []
         hashes = []
+        lastChanges = []
         try file.truncate(to: 0)
     }
 

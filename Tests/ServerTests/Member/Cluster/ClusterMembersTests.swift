@@ -337,8 +337,9 @@ import TestSupport
         #expect(rig.ask(.put("k", "v")) == .failure(EtcdError.corrupt.status))
     }
 
-    // Without this, only a process that goes on from there repairs it: after a restart the member never starts again.
-    @Test("damage: a member whose database is not the one its log leads to starts, and knows of it")
+    @Test(
+        "divergence: a member whose intact database does not fit its log stops, and repairs nothing"
+    )
     func damageBeforeStart() throws {
         func checkpointed(_ value: String) throws -> ReplicaRig {
             let rig = try ReplicaRig.started()
@@ -363,8 +364,8 @@ import TestSupport
         #expect(again.pages.committedState.index == checkpoint.index)
         again.start()
         again.settle()
-        #expect(again.replica.failure == nil)
-        #expect(again.replica.corruption == .everything)
+        #expect("\(again.replica.failure as Any)".contains("log divergence"))
+        #expect(again.replica.corruption == nil && again.output.repairs.isEmpty)
     }
 
     // Without this, it stalls, says that it is ready, and serves what was true at the last checkpoint.

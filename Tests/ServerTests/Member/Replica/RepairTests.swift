@@ -40,6 +40,19 @@ import Testing
         #expect(!areWhole([1, 2, 3]) && repair.corruption == .everything)
     }
 
+    @Test("read errors: they prove no corruption, and a wrong checksum of the same page does")
+    func proof() {
+        var repair = Repair()
+        func found(isProven: Bool) -> Bool {
+            repair.add(.pages([3]), isProven: isProven, now: Self.tick(0))
+        }
+        #expect(found(isProven: false) && !repair.isProven)
+        #expect(found(isProven: true) && repair.isProven)
+        #expect(!found(isProven: false) && repair.isProven)
+        _ = repair.markRepaired([3], remaining: [])
+        #expect(!repair.isProven)
+    }
+
     @Test("damage: the members are asked by turns, and one that was not asked is still next")
     func sources() {
         var repair = Repair()
