@@ -108,10 +108,11 @@ struct EndpointFlags {
     private func parse(_ words: [String]) throws(CommandError) -> [EndpointURL] {
         guard !words.isEmpty else { throw .usage("--endpoints is empty") }
         // As in etcdctl, an endpoint without a scheme uses TLS if certificates are given.
-        let scheme = tls.trustedCAFile.isEmpty && tls.certificateFile.isEmpty ? "http" : "https"
+        let scheme: EndpointURL.Scheme =
+            tls.trustedCAFile.isEmpty && tls.certificateFile.isEmpty ? .http : .https
         return try words.map { (word) throws(CommandError) in
             do throws(ValueError) {
-                return try EndpointURL(word.contains("://") ? word : "\(scheme)://\(word)")
+                return try EndpointURL(endpoint: word, defaultScheme: scheme)
             } catch {
                 throw .usage("--endpoints: \"\(word)\" is not valid: expected \(error.expected)")
             }

@@ -60,7 +60,13 @@ struct PeerCommandClient {
     /// Whether etcdctl's variable is unset or names this machine's member, rather than another cluster.
     static func endpointsInclude(_ own: Configuration, comparesPorts: Bool = false) -> Bool {
         let words = MemberSeeds.words(of: ProcessArguments.environment["ETCDCTL_ENDPOINTS"] ?? "")
-        let urls = words.compactMap { EndpointURL(valid: $0.contains("://") ? $0 : "http://\($0)") }
+        let urls = words.compactMap { word -> EndpointURL? in
+            do throws(ValueError) {
+                return try EndpointURL(endpoint: word, defaultScheme: .http)
+            } catch {
+                return nil
+            }
+        }
         let hosts = own.advertiseClientURLs.map(\.host) + ["localhost", "127.0.0.1", "::1"]
         let ports = (own.advertiseClientURLs + own.listenClientURLs).map(\.port)
         return urls.isEmpty

@@ -1,6 +1,7 @@
 // Diagnosis+JSON.swift: the diagnosis for programs: `martlet status --format=json`, and the status page.
 // Belongs here: the field names, which are a stable interface for scripts. Never here: human-readable output.
 
+internal import Calls
 internal import Etcd
 package import Formatting
 
@@ -76,7 +77,7 @@ extension Diagnosis {
                 "round_trip_ms",
                 JSON(link.isWorking ? link.roundTripMicroseconds.milliseconds : nil)
             ),
-            ("error", JSON(link.failure.isEmpty ? nil : link.failure)),
+            ("error", JSON(link.failure?.description)),
         ])
     }
 

@@ -1,6 +1,7 @@
 // Diagnosis.swift: the verdict on a cluster, and the findings behind it.
 // Belongs here: ordering findings, and deriving the verdict. Never here: the rules (Survey+….swift), presentation.
 
+internal import Calls
 internal import Etcd
 internal import Formatting
 internal import Member
@@ -91,14 +92,7 @@ package struct Diagnosis {
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
         all += survey.archiveFindings + survey.memberFindings + survey.standbyFindings
         // Report logged errors only if every other finding is just a risk; a more severe finding may explain them.
-        if all.allSatisfy({ $0.impact == .risk }) {
-            let isBackupFailing = survey.reporting.contains {
-                $0.report.has(.backupFailing) || $0.report.has(.uploadFailing)
-            }
-            all += survey.loggedErrors.filter {
-                !isBackupFailing || !$0.evidence[0].contains("backup")
-            }
-        }
+        if all.allSatisfy({ $0.impact == .risk }) { all += survey.loggedErrors }
         all += survey.restartFindings
         if all.allSatisfy({ $0.impact == .risk }), let finding = survey.unfinishedChecks {
             all.append(finding)
@@ -148,7 +142,7 @@ package struct Diagnosis {
         if report.has(.hung) { return "hung" }
         if !survey.isFollowing(member) { return "no leader" }
         if survey.isLagging(member) { return "lagging" }
-        return member.clientFailure.map { "up, but \(ConnectionFault($0).label)" } ?? "up"
+        return member.clientFailure.map { "up, but \($0.fault.label)" } ?? "up"
     }
 
     package func role(of member: Survey.Member) -> String {

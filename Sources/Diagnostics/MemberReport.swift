@@ -2,6 +2,7 @@
 // Belongs here: fields and their numbers. Never here: judging them (Diagnosis.swift).
 // Invariant: no key, value, user or client address is in a report, because the status page needs no login.
 
+package import Calls
 package import Etcd
 
 /// One member's state; unknown numbers are 0.
@@ -23,6 +24,8 @@ package struct MemberReport: FieldMessage {
         case backsUpAsFollower
         /// The report was built from etcd's Status and metrics, and lacks the other conditions.
         case partial
+        /// The member has stopped leading in `term`, because it heard from no quorum; only in unsolicited reports.
+        case steppedDown
     }
 
     package var id: UInt64 = 0
@@ -81,7 +84,7 @@ package struct MemberReport: FieldMessage {
     package var memoryShortages: [String] = []
     /// Nil if the cluster has no archive.
     package var archive: ArchiveProgress?
-    /// The round of the request that this report responds to; 0 in an unsolicited report of archive progress.
+    /// The round of the request that this report responds to; 0 in an unsolicited report.
     package var round: UInt64 = 0
     /// Nil if the member's release makes no restart checks.
     package var restart: RestartReport?
@@ -91,6 +94,8 @@ package struct MemberReport: FieldMessage {
     package var advertisedURLs: [String] = []
     /// Nil if the member's release knows no standbys.
     package var standby: StandbyReport?
+    /// Nil if the member's release does not report it.
+    package var supervisor: Supervisor?
 
     package init(id: UInt64 = 0, clusterID: UInt64 = 0, archive: ArchiveProgress? = nil) {
         (self.id, self.clusterID, self.archive) = (id, clusterID, archive)
@@ -167,6 +172,7 @@ package struct MemberReport: FieldMessage {
         try fields.field(44, &dataDirectory)
         try fields.field(45, &advertisedURLs)
         try fields.field(46, &standby)
+        try fields.field(47, &supervisor)
     }
 }
 
@@ -174,8 +180,8 @@ package struct MemberReport: FieldMessage {
 package struct LinkReport: FieldMessage {
     package var member: UInt64 = 0
     package var isConnected = false
-    /// Why the last attempt to connect failed.
-    package var failure = ""
+    private var failureText = ""
+    private var faultName = ""
     /// Whether the other member's attempts to connect arrive here, but never complete.
     package var isHalfOpen = false
     /// Whether the other member's release sends reports.
@@ -193,6 +199,16 @@ package struct LinkReport: FieldMessage {
     package var unlistedURL = ""
     /// Whether the connection for forwarded requests is down.
     package var lacksForwarding = false
+    /// What ran the other member when it last connected.
+    package var supervisor: Supervisor?
+
+    /// Why the last attempt to connect failed.
+    package var failure: ConnectionFailure? {
+        get { ConnectionFailure(reported: failureText, faultName: faultName) }
+        set {
+            (failureText, faultName) = (newValue?.description ?? "", newValue?.fault.rawValue ?? "")
+        }
+    }
 
     package var isWorking: Bool { isConnected && !isUnresponsive }
 
@@ -206,7 +222,7 @@ package struct LinkReport: FieldMessage {
     {
         try fields.field(1, &member)
         try fields.field(2, &isConnected)
-        try fields.field(3, &failure)
+        try fields.field(3, &failureText)
         try fields.field(4, &isHalfOpen)
         try fields.field(5, &sendsReports)
         try fields.field(6, &roundTripMicroseconds)
@@ -216,6 +232,16 @@ package struct LinkReport: FieldMessage {
         try fields.field(10, &cloneURL)
         try fields.field(11, &unlistedURL)
         try fields.field(12, &lacksForwarding)
+        try fields.field(13, &faultName)
+        try fields.field(14, &supervisor)
+    }
+}
+
+extension ConnectionFailure {
+    /// Nil without a text. Older releases name no fault, and newer ones may name one that is unknown here.
+    init?(reported text: String, faultName: String) {
+        guard !text.isEmpty else { return nil }
+        self.init(ConnectionFault(rawValue: faultName) ?? .other, text)
     }
 }
 

@@ -22,6 +22,7 @@ extension Survey {
         else { return nil }
         let lag = Units.duration(seconds: Double(progress.lagMilliseconds) / 1000)
         let writer = progress.writer == 0 ? nil : name(of: progress.writer)
+        let supervisor = members.first { $0.row.id == progress.writer }?.supervisor ?? .empty
         return Finding(
             .noBackups, .risk, "The archive lacks the changes of the last \(lag).",
             evidence: [
@@ -31,7 +32,9 @@ extension Survey {
                     ? "It is known to have revision \(progress.revision)."
                     : "No revision is known.",
             ],
-            fix: writer.map { "\"journalctl -u martlet -p warning\" on \($0) shows why." }
+            fix: writer.map {
+                "Look for the cause in \(supervisor.log(of: $0, options: "-p warning"))."
+            }
                 ?? "Give the leader the backup flags. If the archive is no longer wanted, run \"martlet backup off\"."
         )
     }

@@ -1,6 +1,7 @@
 // Survey+Availability.swift: findings about the quorum, and members that are down or lag.
 // Belongs here: these rules and their messages. Never here: storage, certificates and settings.
 
+internal import Calls
 internal import Etcd
 internal import Formatting
 
@@ -17,19 +18,19 @@ extension Survey {
         return findings
             + strayFailures.map {
                 Finding(
-                    .clientURL, .risk, "An endpoint cannot be used.", evidence: [$0],
-                    fix: ConnectionFault($0).adviceForClient)
+                    .clientURL, .risk, "An endpoint cannot be used.", evidence: [$0.description],
+                    fix: $0.fault.adviceForClient)
             }
     }
 
     private var allUnreachable: Finding {
-        let faults = strayFailures.map(ConnectionFault.init)
+        let faults = strayFailures.map(\.fault)
         let fault =
             faults.first { $0 == .clock } ?? faults.first(where: \.isListening) ?? faults.first
             ?? .other
         return Finding(
             .unreachable, .critical, "No member could be asked.",
-            evidence: fault == .localFile ? Array(strayFailures.prefix(1)) : strayFailures,
+            evidence: strayFailures.prefix(fault == .localFile ? 1 : .max).map(\.description),
             fix: fault.adviceForClient)
     }
 
@@ -40,7 +41,7 @@ extension Survey {
         // A member whose certificate is rejected, or that has moved, still has its data.
         let present = voters.filter {
             $0.report != nil || isConnected($0) || moved($0) != nil
-                || outage(of: $0).fault == .certificate
+                || outage(of: $0).fault.isCertificate
         }
         let missing = voters.filter { $0.report == nil && !isConnected($0) }.map(\.name)
         var evidence = [
@@ -113,20 +114,22 @@ extension Survey {
     /// Why a member without a report is unavailable, based on the most informative connection error.
     func outage(of member: Member) -> (label: String, fault: ConnectionFault, evidence: [String]) {
         let links = links(to: member)
-        let peers = links.filter { !$0.link.isConnected && !$0.link.failure.isEmpty }
-        var evidence = peers.map { "\($0.from): \($0.link.failure)" }
+        let peers = links.filter { !$0.link.isConnected }.compactMap { from, link in
+            link.failure.map { (from: from, failure: $0) }
+        }
+        var evidence = peers.map { "\($0.from): \($0.failure)" }
         evidence += links.filter(\.link.isConnected).map {
             "\($0.from) is connected to it, but gets no response."
         }
         evidence += member.clientFailure.map { ["this command: \($0)"] } ?? []
-        let faults = peers.map { ConnectionFault($0.link.failure).ofSilentMember }
-        let client = member.clientFailure.map { ConnectionFault($0).ofSilentMember }
+        let faults = peers.map(\.failure.fault.ofSilentMember)
+        let client = member.clientFailure?.fault.ofSilentMember
         // If peers are connected to the member, it is running but unresponsive, whatever its client port does.
         let unresponsive: ConnectionFault? =
             links.contains(where: \.link.isConnected) ? .timedOut : nil
-        let fault =
-            faults.first(where: \.isListening) ?? unresponsive ?? faults.first ?? client
-            ?? .timedOut
+        // Peers on an older release name no fault, and this command's own attempt then says more.
+        let known = faults.filter { $0 != .other } + [client].compactMap { $0 } + faults
+        let fault = faults.first(where: \.isListening) ?? unresponsive ?? known.first ?? .timedOut
         return (
             member.row.clientURLs.isEmpty && !fault.isListening ? "never started" : fault.label,
             fault, evidence
@@ -167,7 +170,7 @@ extension Survey {
                     "It responds to this request, but its replica or a client loop does not."
                 ],
                 fix:
-                    "Check its disk with \"dmesg\". If it does not recover, run \"systemctl restart martlet\" on it."
+                    "Check its disk with \"dmesg\". If it does not recover, \(member.supervisor.restart(member.name))."
             )
         }
         guard let leader, isLagging(member) || !isFollowing(member) && !isExplained else {
@@ -183,7 +186,7 @@ extension Survey {
             .lagging, .degradation, "\(member.name) is lagging.", evidence: evidence,
             fix:
                 "Run \"martlet status\" again to see whether the lag shrinks. If not, resolve the other findings, or "
-                + "check its disk, its link to the leader (firewalls, MTU), and \"journalctl -u martlet -e\" on it."
+                + "check its disk, its link to the leader (firewalls, MTU), and \(logs(of: [member]))."
         )
     }
 
@@ -191,12 +194,12 @@ extension Survey {
         guard let failure = member.clientFailure, member.report != nil || isConnected(member) else {
             return nil
         }
-        let fault = ConnectionFault(failure)
+        let fault = failure.fault
         return Finding(
             .clientURL, .risk,
             "\(member.name) is running, but its client URL cannot be used from here.",
-            evidence: [failure],
-            fix: [.certificate, .login, .clock].contains(fault)
+            evidence: [failure.description],
+            fix: fault.isCertificate || [.login, .clock].contains(fault)
                 ? fault.adviceForClient
                 : "Compare its --advertise-client-urls with its --listen-client-urls, and check firewalls. A member "
                     + "that is catching up opens its client port when it is done.")

@@ -1,6 +1,7 @@
 // Survey+Certificates.swift: findings about certificates that name the wrong host, expire or cannot be loaded.
 // Belongs here: these rules and their messages. Never here: reading certificates (Configuration+Certificates.swift).
 
+internal import Calls
 internal import Formatting
 
 extension Survey {
@@ -39,7 +40,7 @@ extension Survey {
     private var ownExpiry: Finding? {
         let now = newest.map { $0.time / 1000 } ?? ownTime
         let evidence = ownCertificates.compactMap { $0.expiryText(now: now) }
-        guard !evidence.isEmpty, !strayFailures.contains(where: { ConnectionFault($0) == .clock })
+        guard !evidence.isEmpty, !strayFailures.contains(where: { $0.fault == .clock })
         else { return nil }
         return Finding(
             .certificateExpiry, .risk,

@@ -1,6 +1,7 @@
 // Survey+Links.swift: findings about running members that are not connected to each other.
 // Belongs here: these rules and their messages. Never here: members that are down (Survey+Availability.swift).
 
+internal import Calls
 internal import Etcd
 internal import Member
 
@@ -15,7 +16,7 @@ extension Survey {
         guard !urls.isEmpty, !links.isEmpty, !links.contains(where: \.isConnected),
             !urls.contains(where: members.flatMap(\.row.peerURLs).contains),
             // Otherwise the URL may be just another spelling, and the member is cut off for a different reason.
-            !seen.isEmpty || links.allSatisfy({ ConnectionFault($0.failure) == .refused })
+            !seen.isEmpty || links.allSatisfy({ $0.failure?.fault == .refused })
         else { return nil }
         let (listed, new) = (
             member.row.peerURLs.joined(separator: ","), urls.joined(separator: ",")
@@ -46,7 +47,9 @@ extension Survey {
         let to: Member
         let link: LinkReport
         let isWorking: Bool
-        let failure: String
+        let failure: ConnectionFailure?
+
+        var fault: ConnectionFault { failure?.fault ?? .other }
 
         /// Nil for a partial report, whose metrics do not say why a link is down, or whether it has been tried.
         init?(from: Member, to: Member) {
@@ -56,10 +59,10 @@ extension Survey {
             (self.from, self.to, self.link, isWorking) = (
                 from.name, to, link, report.reaches(to.row.id)
             )
-            let trial = report.restart?.connection(to: to.row.id)?.redialFailure ?? ""
+            let trial = report.restart?.connection(to: to.row.id)?.redialFailure
             // Only the trial connection tests large packets.
             let prefersTrial =
-                link.isConnected || link.failure.isEmpty || ConnectionFault(trial) == .stalled
+                link.isConnected || link.failure == nil || trial?.fault == .stalled
             failure = prefersTrial ? trial : link.failure
         }
     }
@@ -70,10 +73,10 @@ extension Survey {
         let broken = directions.filter { !$0.isWorking }
         guard let first = broken.first else { return nil }
         var evidence = broken.map {
-            "\($0.from): \($0.failure.isEmpty ? "no connection to \($0.to.name)" : $0.failure)"
+            "\($0.from): \($0.failure?.description ?? "no connection to \($0.to.name)")"
         }
-        if let refused = broken.first(where: { ConnectionFault($0.failure).isListening }) {
-            let fault = ConnectionFault(refused.failure)
+        if let refused = broken.first(where: \.fault.isListening) {
+            let fault = refused.fault
             return Finding(
                 .peerRejected, .degradation,
                 "\(refused.from) reaches \(refused.to.name), but cannot use the connection: \(fault.label).",
@@ -81,12 +84,14 @@ extension Survey {
         }
         var summary =
             "Partition: \(one.name) and \(other.name) are running, but cannot reach each other."
-        let stalled = directions.first { ConnectionFault($0.failure) == .stalled }
+        let stalled = directions.first { $0.fault == .stalled }
         if let stalled {
             summary =
                 "\(one.name) and \(other.name) can connect, but large packets between them seem to be dropped."
-            if stalled.isWorking { evidence.append("\(stalled.from): \(stalled.failure)") }
-        } else if directions.contains(where: { $0.isWorking && $0.failure.isEmpty }) {
+            if stalled.isWorking, let failure = stalled.failure {
+                evidence.append("\(stalled.from): \(failure)")
+            }
+        } else if directions.contains(where: { $0.isWorking && $0.failure == nil }) {
             summary =
                 "One-way partition: \(first.from) cannot connect to \(first.to.name), although \(first.to.name) can "
                 + "connect to \(first.from)."
@@ -100,6 +105,6 @@ extension Survey {
         let cause = stalled ?? first
         return Finding(
             .partition, .degradation, summary, evidence: evidence,
-            fix: ConnectionFault(cause.failure).advice(forRunningPeer: cause.to))
+            fix: cause.fault.advice(forRunningPeer: cause.to))
     }
 }

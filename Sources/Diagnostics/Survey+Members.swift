@@ -23,7 +23,7 @@ extension Survey {
             evidence: evidence,
             fix:
                 "One runs on a copy of the data directory, or on a cloned machine. The other members log its source "
-                + "address with \"is connected already\". Run \"systemctl disable --now martlet\" there."
+                + "address with \"is connected already\". Stop it there, and disable its service."
         )
     }
 
@@ -45,7 +45,7 @@ extension Survey {
                 "\($0.from) lost its connection to it \($0.link.disconnects) times in the last five minutes."
             } + ["It has been running for \(uptime)."],
             fix:
-                "Read \"journalctl -u martlet -e\" on \(member.name), and look for the OOM killer in \"dmesg\" and "
+                "Read \(logs(of: [member])), and look for the OOM killer in \"dmesg\" and "
                 + "for packet loss.")
     }
 

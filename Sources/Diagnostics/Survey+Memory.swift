@@ -30,11 +30,13 @@ extension Survey {
             }
         }
         guard !evidence.isEmpty else { return nil }
+        let short = members.filter { $0.report?.memoryShortages.isEmpty == false }
+        let logs = logs(of: short, options: "-g 'memory budget'")
         return Finding(
             .memoryShortage, .risk, "Clients have asked for more than the memory budget allows.",
             evidence: evidence,
             fix:
-                "Find the clients with \"journalctl -u martlet -g 'memory budget'\". Make their requests smaller, or "
+                "Find the clients by the words \"memory budget\" in \(logs). Make their requests smaller, or "
                 + "raise the memory limit of all members; see Memory.md.")
     }
 

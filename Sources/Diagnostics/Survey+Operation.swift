@@ -2,6 +2,7 @@
 // Belongs here: these rules, their thresholds and messages. Never here: availability, storage and certificates.
 
 internal import Calls
+internal import Etcd
 internal import Formatting
 
 extension Survey {
@@ -19,13 +20,17 @@ extension Survey {
         ].compactMap { $0 }
     }
 
+    /// A member whose backups fail is left out: its errors are reported by that finding, which also points to its log.
     var loggedErrors: [Finding] {
-        reporting.filter { !$0.report.recentError.isEmpty }.map { name, report in
-            Finding(
-                .loggedError, .risk, "\(name) logged an error in the last minute.",
+        members.compactMap { member in
+            guard let report = member.report, !report.recentError.isEmpty,
+                !report.has(.backupFailing), !report.has(.uploadFailing)
+            else { return nil }
+            return Finding(
+                .loggedError, .risk, "\(member.name) logged an error in the last minute.",
                 evidence: [report.recentError],
                 fix:
-                    "Read the details with \"journalctl -u martlet -p err -e\" on \(name), and look the message up in "
+                    "Read the details in \(logs(of: [member], options: "-p err -e")), and look the message up in "
                     + "Messages.md.")
         }
     }
@@ -42,6 +47,8 @@ extension Survey {
                 && newest.age(of: $0.time / 1000) < Self.frequentChanges.seconds
         }
         guard recent.count >= Self.frequentChanges.count else { return nil }
+        let former = members.filter { member in recent.contains { $0.former == member.row.id } }
+        let failed = former.isEmpty ? members : former
         return Finding(
             .leaderChanges, .risk,
             "The leader failed \(recent.count) times in the last 15 minutes.",
@@ -49,8 +56,8 @@ extension Survey {
                 "\(Units.time(seconds: $0.time / 1000)): \($0.causeText(in: self))"
             },
             fix:
-                "Look for crashes with \"journalctl -u martlet -p warning\", and for CPU limits, swapping and packet "
-                + "loss. If stalls cannot be avoided, raise --martlet-failover-timeout on all members."
+                "Look for crashes in \(logs(of: failed, options: "-p warning")), and for CPU limits, swapping and "
+                + "packet loss. If stalls cannot be avoided, raise --martlet-failover-timeout on all members."
         )
     }
 
@@ -128,8 +135,8 @@ extension Survey {
             .mixedReleases, .risk, "The members run different releases.",
             evidence: releases.map { "\($0.name) runs \($0.release)." },
             fix:
-                "Finish the upgrade: install the package and run \"systemctl restart martlet\" on one member at a "
-                + "time, the leader last.")
+                "Finish the upgrade: install the new release and restart one member at a time, the leader last. See "
+                + "\"Rolling restart\" in Upgrade.md.")
     }
 
     private var mixedSettings: Finding? {
@@ -157,11 +164,14 @@ extension Survey {
     }
 
     private var noFsync: Finding? {
-        names(where: .skipsFsync).map {
+        let restarts = members.filter { $0.report?.has(.skipsFsync) == true }.map {
+            $0.supervisor.restart($0.name)
+        }
+        return names(where: .skipsFsync).map {
             Finding(
                 .noFsync, .risk, "A host crash can lose acknowledged writes.",
                 evidence: ["--unsafe-no-fsync is set on \($0)."],
-                fix: "Remove that flag, and run \"systemctl restart martlet\".")
+                fix: "Remove that flag, and \(restarts.joined(separator: ", then ")).")
         }
     }
 

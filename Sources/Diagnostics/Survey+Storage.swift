@@ -1,6 +1,7 @@
 // Survey+Storage.swift: findings about disks, corruption, the quota, compaction and backups.
 // Belongs here: these rules, their thresholds and messages. Never here: the network, certificates and settings.
 
+internal import Etcd
 internal import Formatting
 
 extension Survey {
@@ -59,8 +60,12 @@ extension Survey {
         guard hasAlarm || !corrupt.isEmpty else { return nil }
         return Finding(
             .corruption, .critical,
-            hasAlarm ? "The CORRUPT alarm is active, so writes fail." : "A database is corrupt.",
-            evidence: corrupt.map { "\($0.name) has a corrupt page that it has not repaired yet." }
+            hasAlarm
+                ? "The CORRUPT alarm is active, so writes fail."
+                : "A database is corrupt or unreadable.",
+            evidence: corrupt.map {
+                "\($0.name) has a corrupt or unreadable page that it has not repaired yet."
+            }
                 + (hasAlarm ? ["\"etcdctl alarm list\" names the member."] : []),
             fix:
                 "Check the disk, and see \"Corruption\" in Troubleshooting.md. "
@@ -150,8 +155,12 @@ extension Survey {
             + known.filter { $0.report.has(.uploadFailing) }.map {
                 "The last upload of \($0.name) failed."
             }
+        let failing = members.filter {
+            $0.report?.has(.backupFailing) == true || $0.report?.has(.uploadFailing) == true
+        }
+        let makers = failing.isEmpty ? members.filter { $0.row.id == report.id } : failing
         let repair =
-            "\"journalctl -u martlet -p err\" on the member that makes the backups shows why. Check that "
+            "Look for the cause in \(logs(of: makers, options: "-p err")). Check that "
             + "--martlet-backup-dir is writable and has space, and the settings of the bucket."
         let last = known.map(\.report.lastBackup).max() ?? 0
         let age = last > 0 ? report.age(of: last) : Double(report.uptimeSeconds)

@@ -1,6 +1,7 @@
 // Survey.swift: the reports of a cluster, sorted by member.
 // Belongs here: grouping reports, finding the leader and the healthy members. Never here: findings, polling.
 
+package import Calls
 package import Etcd
 
 /// What is known of a cluster at one moment.
@@ -10,12 +11,12 @@ package struct Survey {
         package let url: EndpointURL
         /// The responding member's report, followed by the peer reports it relayed; empty on failure.
         package var reports: [MemberReport] = []
-        var failure = ""
+        var failure: ConnectionFailure?
         /// Whether the operator specified the URL, as opposed to it being discovered or guessed.
         package var isGiven = false
 
         package init(
-            url: EndpointURL, reports: [MemberReport] = [], failure: String = "",
+            url: EndpointURL, reports: [MemberReport] = [], failure: ConnectionFailure? = nil,
             isGiven: Bool = false
         ) {
             (self.url, self.reports, self.failure, self.isGiven) = (url, reports, failure, isGiven)
@@ -26,7 +27,9 @@ package struct Survey {
         package let row: WireMember
         package let report: MemberReport?
         /// Why none of its client URLs could be used; nil if one could, or none was tried.
-        package var clientFailure: String?
+        package var clientFailure: ConnectionFailure?
+        /// What runs the member, by its own report or by what it last told its peers.
+        var supervisor = Supervisor.empty
 
         package var name: String { row.name.isEmpty ? row.id.idText : row.name }
     }
@@ -36,7 +39,7 @@ package struct Survey {
     /// Reports of another cluster, or of another incarnation of this one.
     package private(set) var foreign: [MemberReport] = []
     /// Failures at URLs that the operator specified and that belong to no member.
-    private(set) var strayFailures: [String] = []
+    private(set) var strayFailures: [ConnectionFailure] = []
     /// The report with the newest membership; nil if no member responded.
     package private(set) var newest: MemberReport?
     /// The members whose restart check did not finish while the survey was made.
@@ -63,7 +66,10 @@ package struct Survey {
         foreign = distinct.filter { !$0.isSameCluster(reference) }
         newest = own.filter { !$0.members.isEmpty }.max { $0.applied < $1.applied }
         members = (newest?.members ?? []).map { row in
-            Member(row: row, report: own.first { $0.id == row.id })
+            let report = own.first { $0.id == row.id }
+            let remembered = own.compactMap { $0.link(to: row.id)?.supervisor }.first
+            return Member(
+                row: row, report: report, supervisor: report?.supervisor ?? remembered ?? .empty)
         }
         members.sort { ($0.name.count, $0.name) < ($1.name.count, $1.name) }
     }
@@ -79,23 +85,29 @@ package struct Survey {
         }
         for (index, member) in members.enumerated()
         where !direct.contains(where: { $0.id == member.row.id && !foreign.contains($0) }) {
-            members[index].clientFailure = attempts.first { isAt(member, $0) }.map(failure)
+            members[index].clientFailure = attempts.first { isAt(member, $0) }.flatMap(failure)
         }
         strayFailures = attempts.filter { attempt in
             attempt.reports.isEmpty && (attempt.isGiven || members.isEmpty)
                 && !members.contains { $0.clientFailure != nil && isAt($0, attempt) }
-        }.map(\.failure)
+        }.compactMap(\.failure)
     }
 
-    private func failure(of attempt: Attempt) -> String {
+    private func failure(of attempt: Attempt) -> ConnectionFailure? {
         guard let other = attempt.reports.first else { return attempt.failure }
         return foreign.contains(other)
-            ? "\(attempt.url) serves the data of another cluster"
-            : "\(attempt.url) leads to \(name(of: other.id)) (wrongMember)"
+            ? ConnectionFailure(.rejected, "\(attempt.url) serves the data of another cluster")
+            : ConnectionFailure(
+                .wrongMember, "\(attempt.url) leads to \(name(of: other.id)) (wrongMember)")
     }
 
     package var reporting: [(name: String, report: MemberReport)] {
         members.compactMap { member in member.report.map { (member.name, $0) } }
+    }
+
+    /// Where the logs of some members are, for use inside a sentence.
+    func logs(of selected: [Member], options: String = "-e") -> String {
+        selected.map { $0.supervisor.log(of: $0.name, options: options) }.joined(separator: " and ")
     }
 
     var voters: [Member] { members.filter { !$0.row.isLearner } }
@@ -140,7 +152,7 @@ package struct Survey {
     /// Whether peers are connected to a member that cannot send reports, because it runs etcd or an older release.
     func isConnected(_ member: Member) -> Bool {
         let isUnresponsive =
-            member.clientFailure.map { ConnectionFault($0).ofSilentMember == .timedOut } ?? false
+            member.clientFailure?.fault.ofSilentMember == .timedOut
         return reporting.contains { _, report in
             guard let link = report.link(to: member.row.id) else { return false }
             // etcd's metrics count a frozen peer as active, so ignore them if the peer's client URL timed out.

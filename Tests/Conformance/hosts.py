@@ -65,18 +65,18 @@ class Host:
 class Hosts:
     """Peers use host names, and clients use addresses."""
 
-    def __init__(self, network: Network, folder: Path) -> None:
+    def __init__(self, network: Network, folder: Path, domain: str) -> None:
         self.network, self.folder, self.out = network, folder, folder / "out"
         self.all = [Host(network, folder) for _ in range(3)]
         martlet("init", "--members", ",".join(f"{host.name}={host.address}" for host in self.all), "--out", self.out)
         for host in self.all:
             with (self.out / host.name / "martlet.env").open("a") as file:
-                file.write(f"ETCD_INITIAL_ADVERTISE_PEER_URLS=https://{host.name}.test:2380\n"
+                file.write(f"ETCD_INITIAL_ADVERTISE_PEER_URLS=https://{host.name}.{domain}:2380\n"
                            f"ETCD_DATA_DIR={host.disk}/data\nETCD_MARTLET_BACKUP_DIR={host.folder}/backups\n")
         martlet("cert", "renew", "--dir", self.out)
         for host in self.all:
             shutil.copytree(self.out / host.name, host.etc)
-            host.names.write_text("".join(f"{each.address} {each.name}.test\n" for each in self.all))
+            host.names.write_text("".join(f"{each.address} {each.name}.{domain}\n" for each in self.all))
 
     @property
     def flags(self) -> list[str]:
@@ -109,11 +109,11 @@ class Hosts:
 
 
 @contextmanager
-def running_hosts(folder: Path) -> Iterator[Hosts]:
+def running_hosts(folder: Path, domain: str = "test") -> Iterator[Hosts]:
     with ExitStack() as stack:
         network = Network()
         stack.callback(network.close)
-        hosts = Hosts(network, folder)
+        hosts = Hosts(network, folder, domain)
         for host in hosts.all:
             subprocess.run(["mount", "-t", "tmpfs", "-o", "size=200m", "tmpfs", host.disk], check=True)
             stack.callback(subprocess.run, ["umount", "--lazy", host.disk], check=True)

@@ -88,7 +88,7 @@ def test_a_dead_member_and_then_a_lost_quorum(tmp_path):
         first, second = (member for member in cluster.members if member is not leader)
         first.kill()
         text, document = finding("member-down", *flags_of(cluster), saying="connection refused")
-        assert first.name in text and "systemctl restart" in text
+        assert f"Start {first.name} with the service" in text and "systemctl" not in text
         assert (document["verdict"], document["exit"]) == ("degraded, tolerates no failure", 1)
         second.kill()
         text, document = finding("quorum-lost", *flags_of(cluster))

@@ -17,6 +17,7 @@ import grpc
 import pytest
 
 from cluster import wait_until
+from hosts import running_hosts
 from migration import martlet, tool
 from server import binary
 from status import finding, healthy, status
@@ -52,11 +53,14 @@ def test_the_fix_for_a_moved_member_heals_it(hosts, client_port):
     healthy(*flags, "--ignore=leader-changes")
 
 
-def test_the_fix_for_a_lost_quorum_names_the_data_directory(hosts):
-    for host in hosts.all[1:]:
-        host.stop(kill=True)
-    finding("quorum-lost", *hosts.flags, saying=f"recover --data-dir={hosts.all[0].disk}/data")
-    assert len(martlet("shell", "--local", *hosts.flags, ".cluster").stdout.splitlines()) == 3
+def test_the_fix_for_a_lost_quorum_names_the_data_directory(tmp_path):
+    # The host names contain words of other failures' messages, which must not change the diagnosis.
+    with running_hosts(tmp_path, domain="keycloak.certificate.scheme.dns.test") as hosts:
+        for host in hosts.all[1:]:
+            host.stop(kill=True)
+        finding("member-down", *hosts.flags, saying="n1 is down or unreachable: connection refused")
+        finding("quorum-lost", *hosts.flags, saying=f"recover --data-dir={hosts.all[0].disk}/data")
+        assert len(martlet("shell", "--local", *hosts.flags, ".cluster").stdout.splitlines()) == 3
 
 
 def test_dropped_large_packets_are_no_one_way_partition(hosts):

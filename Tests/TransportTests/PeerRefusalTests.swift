@@ -295,7 +295,7 @@ struct PeerRefusalTests {
         handshake.end()
         channel.pipeline.fireChannelInactive()
 
-        guard case .failure(.handshake(url.description, _)) = results.value else {
+        guard case .failure(.handshake(url.description, _, _)) = results.value else {
             Issue.record("no failure")
             return
         }

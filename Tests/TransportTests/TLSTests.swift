@@ -143,7 +143,7 @@ struct TLSTests {
         refuses(server, pair)
 
         try server.stop()
-        guard case .handshakeFailed(_, let reason) = try #require(server.log.all.first) else {
+        guard case .handshakeFailed(_, let reason, _) = try #require(server.log.all.first) else {
             Issue.record("\(server.log.all)")
             return
         }
@@ -158,7 +158,7 @@ struct TLSTests {
         refuses(server, nil)
 
         try server.stop()
-        guard case .handshakeFailed(_, let reason) = try #require(server.log.all.first) else {
+        guard case .handshakeFailed(_, let reason, _) = try #require(server.log.all.first) else {
             Issue.record("\(server.log.all)")
             return
         }

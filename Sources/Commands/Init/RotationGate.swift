@@ -1,6 +1,7 @@
 // RotationGate.swift: checks on the live cluster that a step of a CA rotation has reached every member.
 // Belongs here: what each step requires. Never here: the files of a step (CARotation.swift).
 
+internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Offline
@@ -14,14 +15,20 @@ struct RotationGate {
 
     /// Why the next step is not safe yet; empty if it is.
     func obstacles(_ endpoints: EndpointFlags) throws(CommandError) -> [String] {
-        let found = try currentObstacles(endpoints)
-        // One trial connection can time out on a busy host.
-        return !found.isEmpty && found.allSatisfy(ConnectionFault.isTimeout)
-            ? try currentObstacles(endpoints) : found
+        func poll() -> Survey {
+            CheckedPoll.strictSurvey(endpoints, pollNanoseconds: 5_000_000_000).survey
+        }
+        let survey = poll()
+        // A request or a trial connection can time out once on a busy host.
+        let trials = survey.reporting.flatMap { $0.report.restart?.connections ?? [] }
+        let failures =
+            trials.flatMap { [$0.failure, $0.redialFailure] } + survey.members.map(\.clientFailure)
+        let hasTimeout = failures.contains { $0?.fault.isTimeout == true }
+        let found = try obstacles(in: survey)
+        return !found.isEmpty && hasTimeout ? try obstacles(in: poll()) : found
     }
 
-    private func currentObstacles(_ endpoints: EndpointFlags) throws(CommandError) -> [String] {
-        let survey = CheckedPoll.strictSurvey(endpoints, pollNanoseconds: 5_000_000_000).survey
+    private func obstacles(in survey: Survey) throws(CommandError) -> [String] {
         guard !survey.members.isEmpty else {
             return ["no member could be asked"] + Diagnosis(survey).findings.flatMap(\.evidence)
         }
@@ -71,7 +78,9 @@ struct RotationGate {
         let certificates = check.problems.filter {
             $0.cause == RestartProblem.Cause.certificate.rawValue
         }
-        let failures = check.connections.flatMap { [$0.failure, $0.redialFailure] }
+        let failures = check.connections.flatMap { [$0.failure, $0.redialFailure] }.compactMap {
+            $0?.description
+        }
         return Set(certificates.map(\.text) + failures + [report.fileError]).subtracting([""])
             .sorted()
     }

@@ -1,5 +1,5 @@
 // ClusterPoll+Causes.swift: finds out why a client URL cannot be used, by probing the member again.
-// Belongs here: the probes and their messages. Never here: advice (ConnectionFault.swift).
+// Belongs here: the probes and their messages. Never here: advice (ConnectionFault+Advice.swift).
 
 internal import Calls
 internal import Diagnostics
@@ -14,41 +14,72 @@ internal import Settings
 internal import Transport
 
 extension ClusterPoll {
+    /// The errors with which a server asks for a login, or rejects one.
+    private static let loginErrors: [EtcdError] = [
+        .userNameEmpty, .authenticationFailed, .permissionDenied, .invalidAuthToken,
+    ]
+
     /// Describes an error, probing the port again to narrow down the cause.
     static func explain(_ error: ClientError, at url: EndpointURL, _ target: ClientTarget)
-        -> String
+        -> ConnectionFailure
     {
-        let text = "\(error)"
-        if case .tls = error {
-            return "a certificate or key of this command cannot be used: \(text)"
+        let (fault, text) = (error.fault, "\(error)")
+        if case .refused(let status) = error {
+            let needsLogin = loginErrors.contains { $0.status.message == status.message }
+            return ConnectionFailure(needsLogin ? .login : .other, "\(url): \(text)")
         }
-        let fault = ConnectionFault(text)
-        if fault == .refused, let cause = closedPortCause(at: url, target) { return cause }
-        if [.refused, .timedOut, .stalled, .unknownName].contains(fault) { return text }
-        if case .refused = error { return "\(url): \(text)" }
+        switch fault {
+        case .localFile:
+            return ConnectionFailure(
+                fault, "a certificate or key of this command cannot be used: \(text)")
+        case .refused: return closedPortCause(at: url, target) ?? ConnectionFailure(fault, text)
+        case .timedOut, .stalled, .unknownName, .lookupTimedOut:
+            return ConnectionFailure(fault, text)
+        default: return protocolCause(fault, text, at: url, target)
+        }
+    }
+
+    /// Why a port that accepts connections cannot be used.
+    private static func protocolCause(
+        _ fault: ConnectionFault, _ text: String, at url: EndpointURL, _ target: ClientTarget
+    ) -> ConnectionFailure {
         guard let served = target.servedCertificate() else {
-            let isPlain = target.tls != nil && fault != .certificate
-            return isPlain
-                ? "\(url) does not speak TLS, or refuses connections"
-                : "\(url) does not speak gRPC, or refuses connections: \(text)"
+            if fault.isCertificate { return ConnectionFailure(fault, "\(url): \(text)") }
+            return ConnectionFailure(
+                .scheme,
+                target.tls != nil
+                    ? "\(url) does not speak TLS, or refuses connections"
+                    : "\(url) does not speak gRPC, or refuses connections: \(text)")
         }
-        guard target.tls != nil else { return "\(url) speaks TLS: use https" }
+        guard target.tls != nil else {
+            return ConnectionFailure(.scheme, "\(url) speaks TLS: use https")
+        }
         let report = CertificateReport(served, use: "server", file: "at \(url)", urls: [url])
-        if let cause = clockCause(report, target) { return cause }
-        if let mismatch = report.hostMismatchText, text.contains("mismatch") { return mismatch }
-        if text.contains("handshake") {
-            return
-                "\(url): \(text); its certificate is valid until \(Units.time(seconds: served.notAfter))"
+        if let cause = clockCause(report, target) { return ConnectionFailure(.clock, cause) }
+        if fault == .certificateHost, let mismatch = report.hostMismatchText {
+            return ConnectionFailure(fault, mismatch)
+        }
+        if fault == .untrustedCertificate || fault == .certificateHost {
+            let expiry = Units.time(seconds: served.notAfter)
+            return ConnectionFailure(
+                fault, "\(url): \(text); its certificate is valid until \(expiry)")
+        }
+        if fault == .scheme {
+            return ConnectionFailure(fault, "\(url) does not speak gRPC: \(text)")
         }
         // With TLS 1.3 a server rejects the client's certificate only after the handshake, and may just hang up.
         let own = target.tls?.certificateFile ?? ""
-        return own.isEmpty
-            ? "\(url) probably needs a client certificate: \(text)"
-            : "\(url) probably rejects the client certificate \(own): \(text)"
+        return ConnectionFailure(
+            .rejectedCertificate,
+            own.isEmpty
+                ? "\(url) probably needs a client certificate: \(text)"
+                : "\(url) probably rejects the client certificate \(own): \(text)")
     }
 
     /// Why a member has only its peer port open; nil if that is closed too, or is not the default one.
-    private static func closedPortCause(at url: EndpointURL, _ target: ClientTarget) -> String? {
+    private static func closedPortCause(at url: EndpointURL, _ target: ClientTarget)
+        -> ConnectionFailure?
+    {
         let peer = ClientTarget(host: url.host, port: 2380, tls: target.tls)
         guard url.port == 2379, !url.scheme.isUnix, peer.acceptsConnections else { return nil }
         let (start, now) = (
@@ -59,13 +90,14 @@ extension ClusterPoll {
         {
             let report = CertificateReport(served, use: "peer", file: "there", urls: [])
             if !report.isValid(at: now), let text = report.expiryText(now: now) {
-                return "\(start): \(text)"
+                return ConnectionFailure(.untrustedCertificate, "\(start): \(text)")
             }
         }
         return isWaitingForCluster(
             at: EndpointURL(scheme: url.scheme, host: url.host, port: 2380), target.tls)
-            ? "\(start): that member is in no cluster yet"
-            : "\(start): that member is starting, or waiting for a quorum"
+            ? ConnectionFailure(.starting, "\(start): that member is in no cluster yet")
+            : ConnectionFailure(
+                .awaitingQuorum, "\(start): that member is starting, or waiting for a quorum")
     }
 
     /// Whether the member itself says that it has no data and no cluster.

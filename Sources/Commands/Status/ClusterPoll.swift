@@ -38,7 +38,10 @@ struct ClusterPoll {
         }
         return zip(urls, results).map { url, result in
             var attempt =
-                result ?? Survey.Attempt(url: url, failure: "no response from \(url) in time")
+                result
+                ?? Survey.Attempt(
+                    url: url,
+                    failure: ConnectionFailure(.timedOut, "no response from \(url) in time"))
             attempt.isGiven = endpoints.urls.contains(url)
             return attempt
         }

@@ -56,7 +56,8 @@ struct EtcdReport {
         report.earlierCommitted = status.committed - min(status.committed, Self.lagMax)
         (report.databaseBytes, report.bytesInUse) = (status.databaseBytes, status.bytesInUse)
         report.alarms = ["NOSPACE", "CORRUPT"].filter { name in
-            status.errors.contains { $0.contains(name) }
+            // etcd lists an alarm in protobuf's text format, such as `memberID:1 alarm:NOSPACE`.
+            status.errors.contains { $0.split { $0 == ":" || $0.isWhitespace }.last == name[...] }
         }
     }
 

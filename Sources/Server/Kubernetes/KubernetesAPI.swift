@@ -15,7 +15,7 @@ package struct KubernetesError: Error {
 
 /// The API server of the Kubernetes cluster that runs this process.
 struct KubernetesAPI {
-    private static let serviceAccountPath = "/var/run/secrets/kubernetes.io/serviceaccount"
+    static let serviceAccountPath = "/var/run/secrets/kubernetes.io/serviceaccount"
 
     private let target: ClientTarget
 

@@ -235,7 +235,7 @@ extension TransportEvent {
     /// The key that identifies repeats of a refusal: its text without the peer's port; nil for other events.
     private var refusalKey: String? {
         switch self {
-        case .handshakeFailed(let peer, _), .plainTextOnTLS(let peer), .tlsOnPlainText(let peer):
+        case .handshakeFailed(let peer, _, _), .plainTextOnTLS(let peer), .tlsOnPlainText(let peer):
             "\(self)".replacing(
                 peer, with: peer.lastIndex(of: ":").map { peer[..<$0] } ?? peer[...])
         default: nil

@@ -81,7 +81,7 @@ public struct ClientTLS: Sendable {
 /// The reason why a request to a server failed.
 public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The connection could not be established, broke, or timed out.
-    case connection(reason: String)
+    case connection(reason: String, fault: ConnectionFault = .other)
     /// A TLS file or setting is invalid.
     case tls(TransportError)
     /// The server violated the protocol.
@@ -89,10 +89,20 @@ public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The server rejected or aborted the call.
     case refused(RPCStatus)
 
+    /// The kind of failure; the meaning of a refusal depends on the call.
+    package var fault: ConnectionFault {
+        switch self {
+        case .connection(_, let fault): fault
+        case .tls: .localFile
+        case .protocolError: .scheme
+        case .refused: .other
+        }
+    }
+
     /// One line for the operator.
     public var description: String {
         switch self {
-        case .connection(let reason), .protocolError(let reason): reason
+        case .connection(let reason, _), .protocolError(let reason): reason
         case .tls(let error): "\(error)"
         case .refused(let status): status.message.isEmpty ? "\(status.code)" : status.message
         }
@@ -103,8 +113,6 @@ public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
 final class ClientSocket {
     /// The timeout for connecting and for each send or receive.
     private static let timeoutSeconds = 5
-    /// The idle time before the first TCP keepalive probe, and the interval between probes.
-    private static let keepaliveSeconds: Int32 = 10
 
     let descriptor: Int32
     private var context: OpaquePointer?
@@ -142,20 +150,24 @@ final class ClientSocket {
         var list: UnsafeMutablePointer<addrinfo>?
         let code = getaddrinfo(target.host, "\(port)", &hints, &list)
         guard code == 0 else {
-            throw .connection(reason: "\(target.host): \(String(cString: gai_strerror(code)))")
+            throw .connection(
+                reason: "\(target.host): \(String(cString: gai_strerror(code)))",
+                fault: code == EAI_AGAIN ? .lookupTimedOut : .unknownName)
         }
         defer { freeaddrinfo(list) }
-        var reason = "no address"
+        var (reason, fault) = ("no address", ConnectionFault.unknownName)
         var next = list
         while let entry = next?.pointee {
             next = entry.ai_next
             let descriptor = open(entry.ai_family)
             if connect(descriptor, entry.ai_addr, entry.ai_addrlen) == 0 { return descriptor }
-            // A blocking connect reports a timeout as EINPROGRESS.
-            reason = errno == EINPROGRESS ? "no response" : String(cString: strerror(errno))
+            let failure = errno
+            fault = ConnectionFault(errno: failure)
+            reason = failure == EINPROGRESS ? "no response" : String(cString: strerror(failure))
             close(descriptor)
         }
-        throw .connection(reason: "cannot connect to \(target.host):\(port): \(reason)")
+        throw .connection(
+            reason: "cannot connect to \(target.host):\(port): \(reason)", fault: fault)
     }
 
     private static func dial(file path: String) throws(ClientError) -> Int32 {
@@ -174,9 +186,11 @@ final class ClientSocket {
             }
         }
         guard code == 0 else {
-            let reason = String(cString: strerror(errno))
+            let failure = errno
             close(descriptor)
-            throw .connection(reason: "cannot connect to \(path): \(reason)")
+            throw .connection(
+                reason: "cannot connect to \(path): \(String(cString: strerror(failure)))",
+                fault: ConnectionFault(errno: failure))
         }
         return descriptor
     }
@@ -188,15 +202,10 @@ final class ClientSocket {
             setsockopt(
                 descriptor, SOL_SOCKET, name, &timeout, socklen_t(MemoryLayout<timeval>.size))
         }
-        let options: [(Int32, Int32, Int32)] = [
-            (SOL_SOCKET, SO_KEEPALIVE, 1), (Int32(IPPROTO_TCP), TCP_KEEPIDLE, keepaliveSeconds),
-            (Int32(IPPROTO_TCP), TCP_KEEPINTVL, keepaliveSeconds),
-            (Int32(IPPROTO_TCP), TCP_KEEPCNT, 3), (Int32(IPPROTO_TCP), TCP_NODELAY, 1),
-        ]
-        for (level, name, value) in options {
-            var value = value
-            setsockopt(descriptor, level, name, &value, socklen_t(MemoryLayout<Int32>.size))
-        }
+        TCPKeepalive.client.enable(onDescriptor: descriptor)
+        var isOn: Int32 = 1
+        setsockopt(
+            descriptor, Int32(IPPROTO_TCP), TCP_NODELAY, &isOn, socklen_t(MemoryLayout<Int32>.size))
         return descriptor
     }
 
@@ -253,13 +262,21 @@ final class ClientSocket {
         guard isHostSet, SSL_set_fd(ssl, descriptor) == 1 else {
             throw .tls(.tlsSetting("\(host) is not a valid name for a certificate"))
         }
-        guard SSL_connect(ssl) == 1 else {
+        let result = SSL_connect(ssl)
+        guard result == 1 else {
+            guard SSL_get_error(ssl, result) != SSL_ERROR_WANT_READ else {
+                throw .connection(
+                    reason: "the TLS handshake with \(host) was not finished in time",
+                    fault: .stalled)
+            }
+            let fault = ConnectionFault(failedTLS: ssl)
             let verdict = SSL_get_verify_result(ssl)
             let reason =
                 verdict == X509_V_OK
                 ? OpenSSLErrors.take() : String(cString: X509_verify_cert_error_string(verdict))
             ERR_clear_error()
-            throw .connection(reason: "the TLS handshake with \(host) failed: \(reason)")
+            throw .connection(
+                reason: "the TLS handshake with \(host) failed: \(reason)", fault: fault)
         }
     }
 
@@ -297,9 +314,7 @@ final class ClientSocket {
                     send(descriptor, rest.baseAddress, rest.count, Int32(MSG_NOSIGNAL))
                 }
             if count < 0, ssl == nil, errno == EINTR { continue }
-            guard count > 0 else {
-                throw .connection(reason: "the connection broke: \(lastErrorText())")
-            }
+            guard count > 0 else { throw lastError() }
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
         }
     }
@@ -328,13 +343,15 @@ final class ClientSocket {
                 if errno == EINTR { continue }
                 if errno == EAGAIN { return nil }
             }
-            throw .connection(reason: "the connection broke: \(lastErrorText())")
+            throw lastError()
         }
     }
 
-    private func lastErrorText() -> String {
+    private func lastError() -> ClientError {
         let system = errno
-        guard ssl != nil, ERR_peek_error() != 0 else { return String(cString: strerror(system)) }
-        return OpenSSLErrors.take()
+        let isTLS = ssl != nil && ERR_peek_error() != 0
+        let fault = isTLS ? ConnectionFault(failedTLS: ssl) : ConnectionFault(errno: system)
+        let reason = isTLS ? OpenSSLErrors.take() : String(cString: strerror(system))
+        return .connection(reason: "the connection broke: \(reason)", fault: fault)
     }
 }

@@ -188,7 +188,8 @@ public final class GRPCClient {
             nghttp2_submit_ping(session, 0, nil)
             try flush()
         }
-        throw .connection(reason: "the connection is open, but the server does not respond")
+        throw .connection(
+            reason: "the connection is open, but the server does not respond", fault: .timedOut)
     }
 
     private func checkStatus(of call: OpenCall) throws(ClientError) {

@@ -2,6 +2,8 @@
 // Belongs here: sending requests. Never here: sockets and TLS (ClientSocket.swift), parsing (HTTPResponseReader.swift).
 // Source: RFC 9112. Each request uses its own connection.
 
+import Calls
+
 /// A blocking HTTP/1.1 client.
 public enum HTTPClient {
     /// A complete HTTP response.
@@ -94,7 +96,9 @@ public enum HTTPClient {
             guard let count else {
                 timeouts += 1
                 guard timeouts < (fault == nil ? timeoutsMax : 1) else {
-                    throw fault ?? .connection(reason: "\(target.authority) does not respond")
+                    throw fault
+                        ?? .connection(
+                            reason: "\(target.authority) does not respond", fault: .timedOut)
                 }
                 continue
             }

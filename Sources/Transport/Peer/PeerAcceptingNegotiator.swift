@@ -33,7 +33,10 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
     /// Closes the connection to admit a newer one, unless its handshake has ended meanwhile.
     private func evict(_ channel: any Channel) {
         guard handshakeID != nil else { return }
-        failed("too many connections without a handshake; is something else using the peer port?")
+        failed(
+            ConnectionFailure(
+                .other,
+                "too many connections without a handshake; is something else using the peer port?"))
         channel.close(promise: nil)
     }
 
@@ -157,7 +160,8 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
 
     func closed(_ connection: PeerConnection) { registry.remove(connection) }
 
-    func failed(_ reason: String) {
+    func failed(_ failure: ConnectionFailure) {
+        let reason = failure.description
         handshakeEnded()
         // Report only the first failure, since later ones are its consequences.
         guard !hasFailed else { return }

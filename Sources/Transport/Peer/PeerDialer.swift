@@ -31,6 +31,8 @@ struct PeerDial: Sendable {
     var opened: @Sendable (PeerConnection) -> Void
     var failed: @Sendable (PeerError) -> Void
     var closed: @Sendable (PeerConnection) -> Void
+    /// Asked before the handshake, which makes the other side close an older connection; false fails the attempt.
+    var isWanted: @Sendable () -> Bool = { true }
 
     /// Starts the attempt; no callback runs inside this call, because the caller may hold locks.
     ///
@@ -87,17 +89,25 @@ struct PeerDial: Sendable {
         if let error = error as? PeerError {
             failed(error)
         } else {
-            failed(.unreachable(url: url.description, reason: text(of: error)))
+            let failure = failure(for: error)
+            failed(
+                .unreachable(
+                    url: url.description, reason: failure.description, fault: failure.fault))
         }
     }
 
     /// Adds handlers only once connected, since NIO may race several addresses and only the winner may report a result.
     private func startHandshake(on channel: any Channel, _ settings: PeerSettings) {
+        guard isWanted() else {
+            channel.close(promise: nil)
+            return fail(CancellationError())
+        }
         let negotiator = PeerDialingNegotiator(self, settings: settings)
         guard channel.isActive else {
-            negotiator.failed("the other side closed it at once")
+            negotiator.failed(ConnectionFailure(.other, "the other side closed it at once"))
             return
         }
+        TCPKeepalive.standard.enable(on: channel)
         PeerSockets.limitRetransmissionBackoff(on: channel)
         do {
             let handshake = try PeerSockets.install(
@@ -106,22 +116,28 @@ struct PeerDial: Sendable {
             // TLS may have failed and closed the channel before the handshake handler was added.
             if !channel.isActive { handshake.end() }
         } catch {
-            negotiator.failed("\(error)")
+            negotiator.failed(ConnectionFailure(.other, "\(error)"))
             channel.close(promise: nil)
         }
     }
 
-    private func text(of error: any Error) -> String {
+    private func failure(for error: any Error) -> ConnectionFailure {
         switch error {
         case PeerResolverError.unknown:
-            "\(url.host) has no address: is the name right, and does DNS know it?"
-        case PeerResolverError.unassigned: "no route to \(url.host): the Service lacks that pod"
+            ConnectionFailure(
+                .unknownName, "\(url.host) has no address: is the name right, and does DNS know it?"
+            )
+        case PeerResolverError.unassigned:
+            ConnectionFailure(.timedOut, "no route to \(url.host): the Service lacks that pod")
         case PeerResolverError.timedOut:
-            "DNS does not respond for \(url.host): are its name servers up?"
-        case ChannelError.connectTimeout: "connection timed out: is the host up and the port open?"
+            ConnectionFailure(
+                .lookupTimedOut, "DNS does not respond for \(url.host): are its name servers up?")
+        case ChannelError.connectTimeout:
+            ConnectionFailure(.timedOut, "connection timed out: is the host up and the port open?")
         case let error as NIOConnectionError:
-            error.connectionErrors.first.map { text(of: $0.error) } ?? "\(error)"
-        default: SystemErrorText.of(error)
+            error.connectionErrors.first.map { failure(for: $0.error) }
+                ?? ConnectionFailure(.other, "\(error)")
+        default: ConnectionFailure(ConnectionFault(socketError: error), SystemErrorText.of(error))
         }
     }
 }

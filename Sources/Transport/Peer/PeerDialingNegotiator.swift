@@ -79,12 +79,11 @@ final class PeerDialingNegotiator: PeerNegotiator {
 
     func closed(_ connection: PeerConnection) { dial.closed(connection) }
 
-    func failed(_ reason: String) {
-        // These OpenSSL messages mean that we rejected the peer's certificate, or that the peer rejected ours.
-        let isUntrusted =
-            isSecured || reason.contains("certificate verify failed") || reason.contains(" alert ")
+    func failed(_ failure: ConnectionFailure) {
+        let (reason, fault) = (failure.description, failure.fault)
         dial.failed(
-            isUntrusted
-                ? .untrusted(url: url, reason: reason) : .handshake(url: url, reason: reason))
+            isSecured || fault.isCertificate
+                ? .untrusted(url: url, reason: reason, fault: fault)
+                : .handshake(url: url, reason: reason, fault: fault))
     }
 }

@@ -2,7 +2,6 @@
 // Belongs here: one case per kind of event, with an actionable message. Never here: secrets, frame contents.
 
 public import Calls
-import Glibc
 
 /// An event on a peer connection that is logged for the operator.
 public enum PeerEvent: Equatable, Sendable, CustomStringConvertible {
@@ -63,11 +62,11 @@ public enum PeerEvent: Equatable, Sendable, CustomStringConvertible {
 /// Why there is no connection to a member.
 public enum PeerError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The TCP connection could not be established.
-    case unreachable(url: String, reason: String)
+    case unreachable(url: String, reason: String, fault: ConnectionFault)
     /// TLS or the hello failed.
-    case handshake(url: String, reason: String)
+    case handshake(url: String, reason: String, fault: ConnectionFault)
     /// One side rejected the other's certificate, or the peer closed the connection right after the TLS handshake.
-    case untrusted(url: String, reason: String)
+    case untrusted(url: String, reason: String, fault: ConnectionFault)
     /// The remote member refused the hello.
     case refusedByPeer(url: String, PeerRefusal, String)
     /// The hello response has an unexpected protocol version, member ID or cluster ID.
@@ -91,20 +90,26 @@ public enum PeerError: Error, Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether the host is up, and the member may start at any moment.
-    var isPeerStarting: Bool {
+    /// The kind of failure.
+    package var fault: ConnectionFault {
         switch self {
-        case .unreachable(_, let reason): reason == String(cString: strerror(ECONNREFUSED))
-        case .refusedByPeer(_, let refusal, _): refusal == .busy
-        case .handshake, .untrusted, .refusedByUs, .noCertificate: false
+        case .unreachable(_, _, let fault), .handshake(_, _, let fault),
+            .untrusted(_, _, let fault):
+            fault
+        case .refusedByPeer(_, let refusal, _), .refusedByUs(_, let refusal, _):
+            ConnectionFault(refusal)
+        case .noCertificate: .scheme
         }
     }
+
+    /// Whether the host is up, and the member may start at any moment.
+    var isPeerStarting: Bool { fault == .refused || fault == .starting }
 
     /// One line for the operator.
     public var description: String {
         switch self {
-        case .unreachable(let url, let reason): "cannot connect to \(url): \(reason)"
-        case .handshake(let url, let reason), .untrusted(let url, let reason):
+        case .unreachable(let url, let reason, _): "cannot connect to \(url): \(reason)"
+        case .handshake(let url, let reason, _), .untrusted(let url, let reason, _):
             "connection to \(url) failed: \(reason)"
         case .refusedByPeer(let url, let code, let text): "\(url) refused (\(code)): \(text)"
         case .refusedByUs(let url, let code, let text): "\(url) is not used (\(code)): \(text)"

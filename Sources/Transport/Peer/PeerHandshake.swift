@@ -3,6 +3,7 @@
 // Never here: who may connect (PeerAcceptingNegotiator.swift, PeerDialingNegotiator.swift).
 // Each handshake has exactly one outcome: the connection is opened, refused, relayed as a client, or fails.
 
+import Calls
 import NIOCore
 
 /// The part of the handshake that differs between acceptor and dialer; called on the connection's loop.
@@ -24,7 +25,7 @@ protocol PeerNegotiator: AnyObject {
     func handshakeEnded()
     func opened(_ connection: PeerConnection)
     func closed(_ connection: PeerConnection)
-    func failed(_ reason: String)
+    func failed(_ failure: ConnectionFailure)
 }
 
 enum PeerHandshakeOutcome {
@@ -75,7 +76,8 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
         let limit = settings.limits.handshakeNanoseconds
         timeout = context.eventLoop.scheduleTask(in: .nanoseconds(limit)) {
             let phase = self.waitsForTLS ? "TLS" : "the hello"
-            self.closeReason.note("\(phase) was not finished within \(limit / 1_000_000) ms")
+            self.closeReason.note(
+                "\(phase) was not finished within \(limit / 1_000_000) ms", .stalled)
             channel.close(promise: nil)
         }
         if !waitsForTLS { sendOpening(context) }
@@ -98,8 +100,8 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
         {
             return
         }
-        if let fault = negotiator.secured(event) {
-            negotiator.failed(fault)
+        if let reason = negotiator.secured(event) {
+            negotiator.failed(ConnectionFailure(.scheme, reason))
             finish()
             context.close(promise: nil)
         } else {
@@ -133,7 +135,8 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
                 close(context, reply)
             }
         } catch {
-            negotiator.failed("\(error)")
+            let isForeign = error == .notAPeer || error == .tlsOnPlain
+            negotiator.failed(ConnectionFailure(isForeign ? .scheme : .other, "\(error)"))
             finish()
             close(context, negotiator.reply(to: error))
         }
@@ -173,7 +176,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     /// Fails an unfinished handshake because the channel has closed.
     func end() {
         guard !isFinished else { return }
-        negotiator.failed(closeReason.text ?? closedText)
+        negotiator.failed(closeReason.failure ?? ConnectionFailure(.scheme, closedText))
         finish()
     }
 
@@ -185,7 +188,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        closeReason.note(SystemErrorText.of(error))
+        closeReason.note(SystemErrorText.of(error), ConnectionFault(socketError: error))
         context.close(promise: nil)
     }
 

@@ -34,6 +34,8 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     private var isWriting = false
     private var hasSent = false
     private var hasReceived = false
+    /// How often data has arrived.
+    private(set) var readCount: UInt64 = 0
     private var missedPings = 0
     /// When a ping was last sent, or skipped because of other traffic.
     private var lastPing = NIODeadline.uptimeNanoseconds(0)
@@ -107,6 +109,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         hasReceived = true
+        readCount += 1
         decoder.append(unwrapInboundIn(data))
         deliver()
     }
@@ -117,7 +120,8 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         isDelivering = true
         defer { isDelivering = false }
         do throws(PeerFault) {
-            while let connection, !isPaused, closeReason.text == nil, let frame = try decoder.next()
+            while let connection, !isPaused, closeReason.failure == nil,
+                let frame = try decoder.next()
             {
                 guard frame.kind != PeerWire.pingKind else { continue }
                 settings.handler.peerReceived(
@@ -265,6 +269,12 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         }
     }
 
+    /// Closes the connection, and calls `peerClosed` before it returns; not for use inside the handler's callbacks.
+    func closeNow(reason: String) {
+        reset(reason: reason)
+        finish()
+    }
+
     private func finish() {
         guard !isOpening, let connection else { return }
         self.connection = nil
@@ -281,16 +291,17 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         settings.report(
             .lost(
                 member: connection.member, channel: connection.channel,
-                address: connection.address, reason: closeReason.text ?? defaultReason))
+                address: connection.address,
+                reason: closeReason.failure?.description ?? defaultReason))
         decoder = PeerFrameDecoder(frameBytesMax: frameBytesMax)
     }
 }
 
 /// The first reason that any of a connection's handlers gives for closing it; confined to its loop.
 final class PeerCloseReason {
-    private(set) var text: String?
+    private(set) var failure: ConnectionFailure?
 
-    func note(_ reason: String) {
-        if text == nil { text = reason }
+    func note(_ reason: String, _ fault: ConnectionFault = .other) {
+        if failure == nil { failure = ConnectionFailure(fault, reason) }
     }
 }

@@ -1,6 +1,7 @@
 // PeerSockets.swift: the setup shared by inbound and outbound peer sockets.
 // Belongs here: socket options, the first handlers. Never here: binding, connecting.
 
+import Calls
 import NIOCore
 
 enum PeerSockets {
@@ -34,7 +35,7 @@ enum PeerSockets {
             try pipeline.addHandler(
                 tls.handler(
                     role, address: address, remoteIP: remoteIP, loop: channel.eventLoop,
-                    limits: settings.limits, report: { closeReason.note(text(of: $0)) }))
+                    limits: settings.limits, report: { note($0, in: closeReason) }))
         }
         let handshake = PeerHandshake(
             negotiator: negotiator, settings: settings, address: address, isTLS: role != nil,
@@ -43,14 +44,18 @@ enum PeerSockets {
         return handshake
     }
 
-    /// Formats a TLS event as a close reason, without the address, which the log line already has.
-    private static func text(of event: TransportEvent) -> String {
+    /// Records a TLS event as the close reason, without the address, which the log line already has.
+    private static func note(_ event: TransportEvent, in closeReason: PeerCloseReason) {
         switch event {
-        case .handshakeFailed(_, let reason): "TLS handshake: \(reason)"
-        case .connectionFailed(_, let reason): reason
-        case .connectionTimedOut(_, let phase): "\(phase) was not finished in time"
-        case .plainTextOnTLS: "it spoke plain text to an https peer URL; use https in both URLs"
-        default: event.description
+        case .handshakeFailed(_, let reason, let fault):
+            closeReason.note("TLS handshake: \(reason)", fault)
+        case .connectionFailed(_, let reason, let fault): closeReason.note(reason, fault)
+        case .connectionTimedOut(_, let phase):
+            closeReason.note("\(phase) was not finished in time", .stalled)
+        case .plainTextOnTLS:
+            closeReason.note(
+                "it spoke plain text to an https peer URL; use https in both URLs", .scheme)
+        default: closeReason.note(event.description)
         }
     }
 }

@@ -4,6 +4,7 @@
 // direction. Plaintext is encrypted on write, and the records are sent on the next flush.
 
 import COpenSSL
+import Calls
 import NIOCore
 
 /// Fired down the pipeline when the TLS handshake completes.
@@ -210,7 +211,8 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             return
         }
         guard SSL_get_error(ssl, result) != SSL_ERROR_WANT_READ else { return }
-        fail(context, Self.failureText(of: ssl))
+        let fault = ConnectionFault(failedTLS: ssl)
+        fail(context, Self.failureText(of: ssl), fault)
     }
 
     private static func failureText(of ssl: OpaquePointer) -> String {
@@ -264,8 +266,8 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             case .full: continue
             case .needsMore: return
             case .closed: return endInput(context)
-            case .failed(let reason):
-                fail(context, reason)
+            case .failed(let reason, let fault):
+                fail(context, reason, fault)
                 return
             }
         }
@@ -282,7 +284,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         case full
         case needsMore
         case closed
-        case failed(String)
+        case failed(String, ConnectionFault)
     }
 
     /// Decrypts into the shared plaintext buffer until it has `Limits.plaintextBytesMax` or the input is consumed.
@@ -302,7 +304,9 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             switch SSL_get_error(ssl, result) {
             case SSL_ERROR_WANT_READ: return .needsMore
             case SSL_ERROR_ZERO_RETURN: return .closed
-            default: return .failed(OpenSSLErrors.take())
+            default:
+                let fault = ConnectionFault(failedTLS: ssl)
+                return .failed(OpenSSLErrors.take(), fault)
             }
         }
         return .full
@@ -322,11 +326,13 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         buffers.release(outgoing)
     }
 
-    private func fail(_ context: ChannelHandlerContext, _ reason: String) {
+    private func fail(
+        _ context: ChannelHandlerContext, _ reason: String, _ fault: ConnectionFault = .other
+    ) {
         report(
             state == .handshaking
-                ? .handshakeFailed(peer: peer, reason: reason)
-                : .connectionFailed(peer: peer, reason: "TLS: \(reason)"))
+                ? .handshakeFailed(peer: peer, reason: reason, fault: fault)
+                : .connectionFailed(peer: peer, reason: "TLS: \(reason)", fault: fault))
         // Send the alert that OpenSSL has written for the remote side.
         flushRecords(context)
         release()

@@ -23,6 +23,6 @@ package struct TLSTerminator: Sendable {
             role: .accepting, buffers: TLSBuffers(),
             context: source.current(at: Int64(loop.now.uptimeNanoseconds)), peer: "",
             timeoutNanoseconds: Self.handshakeNanoseconds,
-            report: { if case .handshakeFailed(_, let reason) = $0 { onFailure(reason) } })
+            report: { if case .handshakeFailed(_, let reason, _) = $0 { onFailure(reason) } })
     }
 }

@@ -7,6 +7,8 @@ internal import Diagnostics
 struct LinkHistory {
     /// The IP address from which the member last connected.
     private(set) var address: String?
+    /// What ran the member when it last connected; advice needs this once the member is down.
+    var supervisor: Supervisor?
     private var disconnectTimes: [UInt64] = []
     private var clone: (url: String, seen: UInt64)?
     private var unlisted: (url: String, seen: UInt64)?
@@ -36,6 +38,7 @@ struct LinkHistory {
     }
 
     func add(to report: inout LinkReport, now: UInt64) {
+        report.supervisor = supervisor
         report.disconnects = Int64(
             disconnectTimes.count { now - $0 < Self.disconnectWindowMilliseconds })
         if let unlisted, now - unlisted.seen < Self.unlistedWindowMilliseconds {

@@ -67,6 +67,7 @@ final class MemberObserver: Sendable {
     private let memory: NodeMemory?
     let restartChecker: RestartChecker
     let leaderChangeFile: LeaderChangeFile
+    let supervisor = Supervisor.current
     private let shownSettings: [String]
     private let dataDirectory: String
     private let began = MonotonicClock.now
@@ -131,7 +132,7 @@ final class MemberObserver: Sendable {
         }
         let isCutOff = state.withLock { state in
             state.peers.links.contains {
-                !$0.report.isConnected && ConnectionFault($0.report.failure) != .refused
+                !$0.report.isConnected && $0.report.failure?.fault != .refused
             }
         }
         let hosts =
@@ -202,6 +203,7 @@ final class MemberObserver: Sendable {
 
     private func addSettings(to report: inout MemberReport) {
         report.dataDirectory = dataDirectory
+        report.supervisor = supervisor
         report.advertisedURLs = configuration.initialAdvertisePeerURLs.map(\.description)
         report.quotaBytes = configuration.quotaBackendBytes ?? 0
         report.heartbeatMilliseconds = Int64(configuration.heartbeatIntervalMilliseconds)

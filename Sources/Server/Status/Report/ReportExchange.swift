@@ -1,6 +1,6 @@
 // ReportExchange.swift: members request each other's reports over their existing log connections.
 // Belongs here: one round of requests, and the state of the links. Never here: when a round begins
-// (ClusterReporter.swift). Unless a client requests the status, only the archive's progress is sent.
+// (ClusterReporter.swift). Unless a client requests the status, only a few fields are sent, in reports without a round.
 
 internal import Calls
 internal import Diagnostics
@@ -109,7 +109,7 @@ extension PeerNetwork {
         reports.histories = reports.histories.filter { id, _ in links.contains { $0.member == id } }
         view.links = links.filter { !$0.isLeaving }.map { link in
             var report = LinkReport(member: link.member.rawValue, isConnected: link.log.isConnected)
-            report.failure = link.log.failure?.description ?? ""
+            report.failure = link.log.failure.map { ConnectionFailure($0.fault, $0.description) }
             report.lacksForwarding = !link.forward.isConnected
             report.sendsReports = link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports
             report.roundTripMicroseconds = Int64(clamping: link.probe.recentRoundTrip / 1000)
@@ -155,6 +155,23 @@ extension PeerNetwork {
         }
     }
 
+    /// Tells the peer of a new outgoing log connection what runs this member.
+    func introduce(on connection: PeerConnection) {
+        guard let observer = reports.observer, connection.version >= PeerFrame.logTakesReports
+        else { return }
+        var report = MemberReport(id: identity.memberID)
+        report.supervisor = observer.supervisor
+        _ = connection.send(kind: PeerFrame.report.rawValue, report.encoded())
+    }
+
+    private func handle(unsolicited report: MemberReport, from member: MemberID) {
+        if let progress = report.archive { reports.observer?.note(progress, of: member) }
+        if let supervisor = report.supervisor {
+            reports.histories[member, default: LinkHistory()].supervisor = supervisor
+        }
+        if report.has(.steppedDown) { receiveStepDown(of: member, in: Term(report.term)) }
+    }
+
     /// Responds to a peer's report request, or records a report that the peer sent.
     func handleReport(_ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection)
         throws(WireError)
@@ -167,8 +184,8 @@ extension PeerNetwork {
             _ = connection.send(kind: PeerFrame.report.rawValue, own.encoded())
             return
         }
-        if received.round == 0, let progress = received.archive {
-            reports.observer?.note(progress, of: connection.peer)
+        guard received.round != 0 else {
+            return handle(unsolicited: received, from: connection.peer)
         }
         guard reports.round?.number == received.round, received.id == connection.member,
             let index = reports.round?.awaited.firstIndex(of: connection.peer)

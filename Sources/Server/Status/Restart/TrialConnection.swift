@@ -34,15 +34,17 @@ struct TrialConnection: Sendable {
     }
 
     /// Blocks until one of the peer's URLs has worked, or returns why none did.
-    func failure(with tls: PeerTLS?, _ resolver: PeerResolver) -> String? {
-        var failure = "it has no valid peer URL"
+    func failure(with tls: PeerTLS?, _ resolver: PeerResolver) -> ConnectionFailure? {
+        var failure = ConnectionFailure(.other, "it has no valid peer URL")
         for url in peer.peerURLs.compactMap(EndpointURL.init(valid:)) {
             for _ in 0..<3 {
                 guard
                     case .failure(let error) = Result(catching: { try exchange(url, tls, resolver) }
                     )
                 else { return nil }
-                failure = error is PeerError ? "\(error)" : "\(url): \(error)"
+                failure =
+                    (error as? PeerError).map { ConnectionFailure($0.fault, $0.description) }
+                    ?? ConnectionFailure(.other, "\(url): \(error)")
                 // In a large cluster, the checks of all members together can exceed the peer's connection limit.
                 guard case .refusedByPeer(_, .busy, _) = error as? PeerError else { break }
                 usleep(.random(in: 20_000...200_000))
@@ -72,7 +74,8 @@ struct TrialConnection: Sendable {
                 let timer = connection.eventLoop.scheduleTask(in: timeout) {
                     let reason =
                         "a request of 10 kB was not finished within \(timeout.nanoseconds / 1_000_000) ms"
-                    response.fail(PeerError.handshake(url: "\(url)", reason: reason))
+                    response.fail(
+                        PeerError.handshake(url: "\(url)", reason: reason, fault: .stalled))
                     connection.reset()
                 }
                 response.futureResult.whenComplete { _ in timer.cancel() }

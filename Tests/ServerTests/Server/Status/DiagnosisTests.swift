@@ -1,6 +1,7 @@
 // DiagnosisTests.swift: verdicts on reports that real processes take long to produce.
 // Belongs here: made-up reports. Never here: findings that Tests/Conformance/test_status*.py provoke.
 
+import Calls
 import Etcd
 import Testing
 
@@ -50,6 +51,39 @@ import Testing
             $0.kind == .connectionLimit
         }
         #expect(finding?.fix.contains(remedy) == true)
+    }
+
+    /// The finding about member 3, which is down, when its peers report `link`.
+    private func outage(_ change: (inout LinkReport) -> Void) throws -> Finding {
+        var link = LinkReport(member: 3)
+        change(&link)
+        let running = try reports { $0.links = [link] }.prefix(2).map {
+            try MemberReport(decoding: $0.encoded())
+        }
+        let findings = Diagnosis(Survey(reports: running)).findings
+        return try #require(findings.first { $0.kind == .memberDown })
+    }
+
+    @Test func theTextOfAFailureDoesNotDecideItsKind() throws {
+        let text = "cannot connect to https://certificate.keycloak.test:2380"
+        let finding = try outage { $0.failure = ConnectionFailure(.refused, text) }
+        #expect(finding.summary == "n3 is down or unreachable: connection refused.")
+    }
+
+    @Test func adviceNamesWhatRanTheMember() throws {
+        func fix(_ supervisor: Supervisor?) throws -> String {
+            try outage {
+                $0.failure = ConnectionFailure(.refused, "refused")
+                $0.supervisor = supervisor
+            }.fix
+        }
+        let unit = try fix(Supervisor.with { $0.unit = "etcd.service" })
+        #expect(unit.contains("systemctl restart --no-block etcd\""))
+        #expect(unit.contains("journalctl -u etcd -e"))
+        let pod = try fix(Supervisor.with { ($0.pod, $0.namespace) = ("store-2", "db") })
+        #expect(pod.contains("kubectl -n db logs store-2") && !pod.contains("systemctl"))
+        let unknown = try fix(nil)
+        #expect(!unknown.contains("systemctl"))
     }
 
     @Test func aRefusedBatchIsAnOutage() {
