@@ -9,7 +9,7 @@ each signal. Each writer issues one put every pace-ms, to the endpoints in turn,
 that hangs does not hold back the next. Every put has a key of its own. After 1.5 s the leader gets
 the signal; STOP pauses it for 5 s. VANISH is none: each node has a network namespace of its own, and the link of the
 leader's goes down, so that nothing gets there and nothing comes from there (root, or as_root.sh). Then it comes back
-and all nodes must agree.
+and all nodes must agree. INBOUND, which runs only if asked for, drops just what the other nodes send to the leader.
 
 gap: ms, the longest time without any acknowledged write that ends after the signal and begins within a second
 of it: what else happens on the machine later is not the leader's doing.
@@ -163,12 +163,15 @@ async def one_run(cluster, options, name, number, network):
     await load.start()
     await asyncio.sleep(WARM_SECONDS)
     pid, since = cluster.pids[leader], time.monotonic()
-    if network:
+    if name == "INBOUND":
+        for other in set(range(3)) - {leader}:
+            network.cut(other, leader)
+    elif network:
         network.unplug(leader)
     else:
         os.kill(pid, signal.Signals["SIG" + name])
     await load.until_steady(since)
-    survives = name in ("STOP", "VANISH")
+    survives = name in ("STOP", "VANISH", "INBOUND")
     if survives:
         await asyncio.sleep(max(0.0, since + PAUSE_SECONDS - time.monotonic()))
         if network:
@@ -217,7 +220,7 @@ async def measure(options, label, binary, name, say):
     script(folder, "wipe")
     # Split: HTTP on a port of its own is etcd's best TLS mode, so that is what is compared with.
     tls = [] if options.plain else ["-t", "-s"]
-    network = Network() if name == "VANISH" else None
+    network = Network() if name in ("VANISH", "INBOUND") else None
     places = ["%s=%s" % (network.name(node), network.host(node))
               for node in (network.add() for _ in range(3))] if network else []
     script(folder, "start", "-n", "3", "-w", " ".join(places), *tls, binary=binary)

@@ -170,20 +170,23 @@ extension Network {
         dial(link, after: 0)
     }
 
-    /// Closes the connections to `member` after the packets already sent have arrived.
+    /// Delivers a leader's notice that it has stepped down, after the packets already sent have arrived.
     ///
-    /// If the link is blocked, the idle timeout closes them instead.
-    func reset(_ member: UInt64, by process: MemberProcess) {
+    /// The links stay up. A real link is replaced only once a new one is open, which the random resets cover.
+    func announceStepDown(to member: MemberID, by process: MemberProcess) {
         let localMachine = process.node.machine
-        guard let other = world.machine(of: member), isOpen(from: localMachine, to: other) else {
-            return
-        }
+        guard let other = world.machine(of: member.rawValue), isOpen(from: localMachine, to: other)
+        else { return }
+        let (sender, term) = (process.node.identity.member, process.status.term)
         let moment = world.now.after(microseconds: latency(from: localMachine, to: other))
-        for link in links where link.isUp && touches(link, localMachine, other) {
+        for link in links
+        where link.isUp && link.channel == .log && touches(link, localMachine, other) {
             let epoch = link.epoch
             let last = link.dialer == localMachine ? link.arrivals.outbound : link.arrivals.inbound
             world.schedule(at: max(moment, last.after(microseconds: 1))) { [self] in
-                if link.epoch == epoch { breakLink(link) }
+                if link.epoch == epoch {
+                    world.nodes[other].process?.add(.steppedDown(sender, in: term))
+                }
             }
         }
     }

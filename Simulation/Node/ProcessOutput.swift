@@ -49,8 +49,8 @@ final class ProcessOutput: ReplicaOutput {
         traffic[slot(of: member)].responses.append(response)
     }
 
-    func disconnect(_ member: MemberID) {
-        traffic[slot(of: member)].disconnectsAfterward = true
+    func announceStepDown(to member: MemberID) {
+        traffic[slot(of: member)].isUnresponsive = true
     }
 
     func respond(_ content: RequestOutcome, toJoiner number: UInt64) {
@@ -198,7 +198,7 @@ final class ProcessOutput: ReplicaOutput {
             if !part.responses.isEmpty {
                 network.respond(part.responses, from: process, to: part.member.rawValue)
             }
-            if part.disconnectsAfterward { network.reset(part.member.rawValue, by: process) }
+            if part.isUnresponsive { network.announceStepDown(to: part.member, by: process) }
             part.removeAll()
             if traffic[slot].isEmpty { swap(&part, &traffic[slot]) }
         }

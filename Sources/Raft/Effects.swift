@@ -71,8 +71,8 @@ public struct Effects: Equatable, Sendable {
 
     /// The members whose missing responses made this leader step down.
     ///
-    /// They may still receive its messages. Close the connections to them: that needs no response and notifies them
-    /// immediately (`Input.peerDisconnected`).
+    /// They may still receive its messages. Tell them that this member has stepped down, so that they pass
+    /// `Input.peerDisconnected`. Closing their connections does that too, but is safe only if new ones can be opened.
     public var unresponsive: [MemberID] = []
 
     /// Creates empty effects.

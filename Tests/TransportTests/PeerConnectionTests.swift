@@ -182,7 +182,7 @@ struct PeerConnectionTests {
         link.connection?.reset()
 
         #expect(eventually { one.handler.closed.count == 1 && two.handler.closed.count == 1 })
-        #expect(one.events.has("is lost: the other side was unresponsive for too long"))
+        #expect(one.events.has("is lost: this side reset it"))
         #expect(two.events.has("is lost: Connection reset by peer"))
         #expect(eventually { link.isConnected })
         try one.stop()

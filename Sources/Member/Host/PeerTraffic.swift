@@ -8,8 +8,8 @@ package struct PeerTraffic {
     package var messages: [Message] = []
     package var requests: [ForwardedRequest] = []
     package var responses: [ForwardedResponse] = []
-    /// Whether to close the connections to the peer after sending.
-    package var disconnectsAfterward = false
+    /// Whether this member has stepped down as leader without hearing from the peer, which may still receive from it.
+    package var isUnresponsive = false
 
     package init(member: MemberID) { self.member = member }
 
@@ -20,13 +20,13 @@ package struct PeerTraffic {
     }
 
     package var isEmpty: Bool {
-        messages.isEmpty && requests.isEmpty && responses.isEmpty && !disconnectsAfterward
+        messages.isEmpty && requests.isEmpty && responses.isEmpty && !isUnresponsive
     }
 
     package mutating func removeAll() {
         messages.removeAll(keepingCapacity: true)
         requests.removeAll(keepingCapacity: true)
         responses.removeAll(keepingCapacity: true)
-        disconnectsAfterward = false
+        isUnresponsive = false
     }
 }

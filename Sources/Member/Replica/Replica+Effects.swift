@@ -37,7 +37,7 @@ extension Replica {
             output.fetchSnapshot(from: offer.from)
         }
         if let outcome = effects.transfer { noteTransferFailed(outcome) }
-        for member in effects.unresponsive { output.disconnect(member) }
+        for member in effects.unresponsive { output.announceStepDown(to: member) }
     }
 
     private func save(_ effects: Effects) throws(StorageError) {

@@ -42,6 +42,16 @@ extension Replica {
         }
     }
 
+    /// Lets Raft campaign as if the leader's connection had broken.
+    ///
+    /// An outage can delay the notice until that member leads again, so it counts only in its own term.
+    func steppedDown(_ member: MemberID, in term: Term) {
+        guard term == node.term else { return }
+        guarded { () throws(StorageError) in
+            try perform(node.step(.peerDisconnected(member)))
+        }
+    }
+
     /// Returns whether a peer's data belongs to this cluster incarnation; true if either incarnation is still unknown.
     ///
     /// Members that lost their disks while the rest were down can bootstrap the cluster again, with the same ID.

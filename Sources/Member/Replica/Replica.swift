@@ -34,8 +34,8 @@ package protocol ReplicaOutput: AnyObject {
     func forward(_ requests: [ForwardedRequest], to member: MemberID)
     /// Responds to a request that another member forwarded.
     func respond(_ response: ForwardedResponse, to member: MemberID)
-    /// Flushes and closes the connections to an unresponsive member, so that it notices an asymmetric partition.
-    func disconnect(_ member: MemberID)
+    /// Tells an unresponsive member that this one has stepped down, in case it can still receive.
+    func announceStepDown(to member: MemberID)
     /// Responds to a member that is about to join.
     func respond(_ outcome: RequestOutcome, toJoiner number: UInt64)
     /// Starts fetching corrupt pages from a member; returns false if a repair is running or was attempted recently.

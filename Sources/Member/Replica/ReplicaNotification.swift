@@ -19,6 +19,8 @@ package enum ReplicaNotification: Sendable {
     /// A member's Raft connection was established, or broke.
     case connected(MemberID)
     case disconnected(MemberID)
+    /// The leader of a term has stepped down, because it heard from no quorum.
+    case steppedDown(MemberID, in: Term)
     /// A member has opened its Raft connection and reported its last log index.
     case peerReportedLog(MemberID, lastIndex: LogIndex)
     /// The forwarding connection to a member was established, broke, or could not send the requests with these numbers.
@@ -49,6 +51,7 @@ extension Replica {
         case .responses(let responses): responses.forEach(receivedResponse)
         case .connected(let member): connected(member)
         case .disconnected(let member): disconnected(member)
+        case .steppedDown(let member, let term): steppedDown(member, in: term)
         case .peerReportedLog(let member, let last): peerReportedLog(member, lastIndex: last)
         case .forwardReady(let member, let checks): forwardReady(to: member, checksTerm: checks)
         case .forwardLost(let member): forwardLost(to: member)

@@ -150,7 +150,7 @@ extension RaftNode {
     /// Steps down, and asks the most up-to-date voter to campaign in case it can still receive from this member.
     ///
     /// TCP sends little new data while nothing is acknowledged, so the request may never leave. The node's caller
-    /// therefore also closes its connections to the unresponsive members, and they can notice that.
+    /// therefore also notifies the unresponsive members on another path.
     mutating func stepDown() {
         guard case .leader(let leader) = state else { return }
         let contact = lastQuorumContact

@@ -164,8 +164,8 @@ final class LoopDispatcher: ReplicaOutput {
         traffic[trafficIndex(of: member)].responses.append(response)
     }
 
-    func disconnect(_ member: MemberID) {
-        traffic[trafficIndex(of: member)].disconnectsAfterward = true
+    func announceStepDown(to member: MemberID) {
+        traffic[trafficIndex(of: member)].isUnresponsive = true
     }
 
     func respond(_ content: RequestOutcome, toJoiner number: UInt64) {

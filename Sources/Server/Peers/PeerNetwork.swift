@@ -252,7 +252,7 @@ final class PeerNetwork: @unchecked Sendable {
         {
             sendResponses(traffic.responses, on: responseConnection, found?.counts)
         }
-        if traffic.disconnectsAfterward { reset(traffic.member) }
+        if traffic.isUnresponsive { announceStepDown(to: traffic.member) }
     }
 
     /// Resets the log and forward connections to and from a member; snapshot transfers continue.
@@ -358,10 +358,15 @@ extension PeerNetwork: PeerHandler {
             inbox.add(.forwardReady(connection.peer, checksTerm: checksTerm))
         case .log, .forward:
             if connection.channel == .log { inbox.add(.connected(connection.peer)) }
-            guard !connection.isDialed else { return }
+            guard !connection.isDialed else { return introduce(on: connection) }
             if connection.channel == .log, let history = connection.hello?.history {
                 inbox.add(.peerReportedLog(connection.peer, lastIndex: LogIndex(history.lastIndex)))
             }
+            // The peer had reason to replace its connection, so those in the other direction may be dead too.
+            let isReplacement = accepted.contains {
+                $0.peer == connection.peer && $0.channel == .log
+            }
+            if connection.channel == .log, isReplacement { verifyLinks(to: connection.peer) }
             accepted.append(connection)
             reports.note(connection)
             noteReleases()

@@ -113,12 +113,20 @@ public final class PeerConnection: Sendable {
         onLoop { $0.close(reason: reason) }
     }
 
+    /// Closes the connection because a newer one is open; call this on the connection's loop.
+    func closeAsReplaced() {
+        session.closeNow(reason: "nothing arrived on it, and a new connection replaced it")
+    }
+
+    /// How often data has arrived; read this only on the connection's loop.
+    var readCount: UInt64 { session.readCount }
+
     /// Writes as many queued frames as the socket accepts, then aborts with a TCP reset; callable from any thread.
     ///
-    /// In an asymmetric partition, a peer that still receives from this member learns of the close immediately.
+    /// Unlike an orderly close, the reset does not wait behind data that the other side has not acknowledged.
     /// `peerClosed` is called as after `close`.
     public func reset() {
-        onLoop { $0.reset(reason: "the other side was unresponsive for too long") }
+        onLoop { $0.reset(reason: "this side reset it") }
     }
 
     /// Stops reading until `resumeReading`, which applies backpressure to the sender; callable from any thread.

@@ -21,6 +21,8 @@ public struct PeerLimits: Sendable {
     ///
     /// Counting timer ticks instead of elapsed time keeps a local stall from being blamed on the peer.
     public var missedPingsMax = 3
+    /// How long a link waits for data on a suspect connection before it dials a replacement.
+    public var replacementDelayNanoseconds: Int64 = 100_000_000
     /// The maximum frame size: a log batch, a forwarded request, snapshot pages, or a bootstrap response.
     package var frameBytesMax = PerChannel(
         log: 20 << 20, forward: 20 << 20, snapshot: 2 << 20, bootstrap: 1 << 20)

@@ -5,6 +5,8 @@
 //     idle --start--> dialing --opened--> up --closed--> waiting or dialing
 //                     dialing --failed--> waiting --timer, dialNow--> dialing
 //     any --stop--> stopped
+//
+// A link whose connection is suspect dials in the same way while it stays up, until data arrives or a dial succeeds.
 
 public import Calls
 import NIOCore
@@ -24,6 +26,8 @@ public final class PeerLink: Sendable {
         /// The error of the last attempt; nil if it succeeded.
         var failure: PeerError?
         var connection: PeerConnection?
+        /// The connection's `readCount` when it became suspect; nil if it is not suspect.
+        var suspectAtReadCount: UInt64?
         var openedNanoseconds: Int64 = 0
         /// Retries are fast until this time, because the member is up and its name may soon have a new address.
         var urgentUntil: Int64 = 0
@@ -125,13 +129,34 @@ public final class PeerLink: Sendable {
         }
     }
 
+    /// Replaces the connection unless data arrives on it first; call this only on the link's loop.
+    ///
+    /// The connection stays in use until its replacement is open. Expired certificates, DNS or a firewall may allow no
+    /// new connection, and a short network outage must then not cost the one that exists.
+    package func replaceIfIdle() {
+        guard let connection, !isSuspect else { return }
+        state.value.suspectAtReadCount = connection.readCount
+        state.value.backoff.reset()
+        dial(after: settings.limits.replacementDelayNanoseconds)
+    }
+
     private func onLoop(_ body: @escaping @Sendable () -> Void) {
         if loop.inEventLoop { body() } else { loop.execute(body) }
     }
 
     // MARK: On the loop
 
+    private var isSuspect: Bool {
+        connection.map { $0.readCount == state.value.suspectAtReadCount } ?? false
+    }
+
+    private var needsConnection: Bool { connection == nil || isSuspect }
+
     private func dial() {
+        guard needsConnection else {
+            self.state.value.failure = nil
+            return
+        }
         let state = self.state.value
         guard !state.isStopped, !state.isDialing, !state.urls.isEmpty else { return }
         let url = state.urls[state.nextURL % state.urls.count]
@@ -139,7 +164,8 @@ public final class PeerLink: Sendable {
         self.state.value.isDialing = true
         self.state.value.addresses = PeerDial(
             url: url, member: member, channel: channel, opened: { self.opened($0) },
-            failed: { self.failed($0) }, closed: { self.closed($0) }
+            failed: { self.failed($0) }, closed: { self.closed($0) },
+            isWanted: { self.needsConnection }
         ).start(on: loop, settings)
     }
 
@@ -152,14 +178,17 @@ public final class PeerLink: Sendable {
         // The next attempt after a loss begins with the URL that worked.
         let count = state.value.urls.count
         state.value.nextURL = count == 0 ? 0 : (state.value.nextURL + count - 1) % count
-        state.value.connection = connection
+        let replaced = state.value.connection
+        (state.value.connection, state.value.suspectAtReadCount) = (connection, nil)
+        // The handler sees the old connection close before the new one opens, as after any other loss.
+        replaced?.closeAsReplaced()
         if state.value.isStopped { connection.close() }
     }
 
     private func failed(_ error: PeerError) {
         state.value.isDialing = false
-        state.value.failure = error
-        guard !state.value.isStopped else { return }
+        state.value.failure = needsConnection ? error : nil
+        guard !state.value.isStopped, needsConnection else { return }
         if let count = state.value.failures.count(error.description, at: now) {
             settings.report(
                 .dialFailed(member: member, channel: channel, error, count: count))
@@ -172,6 +201,7 @@ public final class PeerLink: Sendable {
     }
 
     private func closed(_ connection: PeerConnection) {
+        guard connection === state.value.connection else { return }
         state.value.connection = nil
         guard !state.value.isStopped else { return }
         // Only a stable connection resets the backoff, or two processes with one ID would evict each other in a loop.
@@ -181,7 +211,11 @@ public final class PeerLink: Sendable {
     }
 
     private func wait(isPersistent: Bool = false, atMost limit: Int64 = .max) {
-        let delay = min(limit, state.value.backoff.next(isPersistent: isPersistent))
+        dial(after: min(limit, state.value.backoff.next(isPersistent: isPersistent)))
+    }
+
+    private func dial(after delay: Int64) {
+        state.value.retry?.cancel()
         state.value.retry = loop.scheduleTask(in: .nanoseconds(delay)) {
             self.state.value.retry = nil
             self.dial()

@@ -69,10 +69,7 @@ final class RecordedOutput: ReplicaOutput {
         traffic.append((member.rawValue, .responses(list.encoded())))
     }
 
-    /// Whose connections were to be broken.
-    private(set) var disconnected: [UInt64] = []
-
-    func disconnect(_ member: MemberID) { disconnected.append(member.rawValue) }
+    func announceStepDown(to member: MemberID) {}
 
     private(set) var newcomers: [(number: UInt64, content: RequestOutcome)] = []
 

@@ -1,0 +1,42 @@
+// PeerNetwork+StepDown.swift: what happens to the connections of a leader that hears from no quorum.
+// Belongs here: the notice to its followers, and choosing links to verify. Never here: replacing one (PeerLink.swift).
+// Source: Replication.md, "Failure detection".
+
+internal import Calls
+internal import Diagnostics
+internal import Etcd
+internal import Member
+internal import Raft
+internal import Transport
+
+extension PeerNetwork {
+    /// Tells an unresponsive member that this one no longer leads, so that it need not wait for its detection timeout.
+    ///
+    /// The notice is an unsolicited report, which older releases ignore. In an asymmetric partition it would wait
+    /// behind unacknowledged entries, so it is also sent on the connection that the member dialed, where little is sent.
+    func announceStepDown(to member: MemberID) {
+        var notice = MemberReport(id: identity.memberID)
+        notice.term = inbox.status.term.rawValue
+        notice.set(.steppedDown)
+        let dialed = links.filter { $0.member == member }.compactMap(\.log.connection)
+        for connection in dialed + accepted.filter({ $0.peer == member && $0.channel == .log })
+        where connection.version >= PeerFrame.logTakesReports {
+            _ = connection.send(kind: PeerFrame.report.rawValue, notice.encoded())
+        }
+        verifyLinks(to: member)
+    }
+
+    func receiveStepDown(of member: MemberID, in term: Term) {
+        inbox.add(.steppedDown(member, in: term))
+        verifyLinks(to: member)
+    }
+
+    /// Probes the connections to a member, and replaces those that stay idle; a firewall may have forgotten them.
+    func verifyLinks(to member: MemberID) {
+        for link in links where link.member == member {
+            _ = link.log.send([(PeerFrame.echo.rawValue, [])])
+            link.log.replaceIfIdle()
+            link.forward.replaceIfIdle()
+        }
+    }
+}
