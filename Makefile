@@ -58,7 +58,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
-        unit unit-build unit-run conformance conformance-ready test crash soak restarts \
+        unit unit-build unit-run conformance conformance-ready test crash power-loss soak restarts \
         statefulset upgrade patroni browser v2 standby-sim bench-standby \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
@@ -85,6 +85,8 @@ help:
 	@echo '  make lint            check the format of Swift files; run ruff and mypy on Python files'
 	@echo '  make format          format the Swift sources'
 	@echo '  make crash           kill -9 under load and check that no acknowledged write is lost (ROUNDS=200)'
+	@echo '  make power-loss      test power failures and disk errors on ext4, XFS and btrfs (needs root;'
+	@echo '                       STATES=2000, FLAGS=--help)'
 	@echo '  make restarts        compare status --can-stop with 200 real restarts, and rotate CAs in random order'
 	@echo '  make soak            inject every cluster fault in long loops (MARTLET_SOAK_SECONDS=600)'
 	@echo '  make greedy          run greedy clients for 30 minutes against members with memory limits (SEED=7, FLAGS=--help)'
@@ -225,6 +227,13 @@ test: setup setup-python
 crash: build
 	Tests/Conformance/tools.sh
 	$(PYTHON) Tests/Conformance/crash.py --rounds $(ROUNDS)
+
+# Without as_root.sh: a user namespace cannot mount loop devices, and each scenario makes its own namespaces.
+power-loss: STATES = 2000
+power-loss: build
+	Tests/Conformance/tools.sh --etcd
+	@if ! hash mkfs.ext4 mkfs.xfs cc 2>/dev/null; then $(call install,e2fsprogs xfsprogs gcc libc6-dev); fi
+	cd Tests/Conformance && $(PYTHON) -m power --states $(STATES) $(FLAGS)
 
 # The long fault tests run the shipped default, which the test clusters of `make test` disable.
 soak upgrade recovery patroni: export MARTLET_FAST_FAILOVER = 1
