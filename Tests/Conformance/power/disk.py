@@ -16,6 +16,8 @@ from typing import NamedTuple
 BLOCK_BYTES = 4096
 SECTOR_BYTES = 512
 DISK_BYTES = 1 << 30
+# This block is never torn, because ext4's superblock in it has one checksum for two sectors.
+SUPERBLOCK = 0
 # Blocks are immutable, so disks share them. These two are equal, and are told apart by identity.
 UNUSED = bytes(BLOCK_BYTES)
 ZEROS = bytes(BLOCK_BYTES)
@@ -48,7 +50,8 @@ class Fault:
     hits: int = 0
 
     def __str__(self) -> str:
-        return f"{'lasting' if self.is_lasting else 'one'} {self.requests.name.lower()} error"
+        kinds = " or ".join(request.name.lower().replace("_", " ") for request in self.requests)
+        return f"lasting {kinds} errors" if self.is_lasting else f"one {kinds} error"
 
     def strikes(self, request: Request, blocks: range | None = None) -> bool:
         if self.after_flushes:
@@ -131,7 +134,7 @@ class Disk:
             if write.moment > moment:
                 break
             for number, new in enumerate(write.blocks, write.first):
-                if survival is Survival.SECTORS and new != (old := blocks[number]):
+                if survival is Survival.SECTORS and number != SUPERBLOCK and new != (old := blocks[number]):
                     blocks[number] = b"".join((new if chance.random() < share else old)[at:at + SECTOR_BYTES]
                                               for at in range(0, BLOCK_BYTES, SECTOR_BYTES))
                 elif chance.random() < share:

@@ -53,7 +53,7 @@ class Job:
         return self.wants_states() and self.idle_cases <= IDLE_CASES_MAX
 
     def next_case(self, cases: Sequence[Case]) -> Case:
-        """The cases in turn. Each file system begins at another third, so that a short run covers all of them."""
+        """The cases in turn. Each file system begins at another third, so that a short run repeats few of them."""
         chosen = [case for case in cases if self.order.case in str(case)]
         assert chosen, f"no case has {self.order.case!r} in its name"
         random.Random(f"{self.order.seed} {self.order.scenario}").shuffle(chosen)

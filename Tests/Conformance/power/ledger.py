@@ -63,6 +63,7 @@ class Ledger:
     def __init__(self, now: Callable[[], int]) -> None:
         self.revisions = Revisions(now)
         self.groups: dict[bytes, list[Transaction]] = defaultdict(list)
+        self.last_error = ""
 
     def copy(self) -> Ledger:
         other = Ledger(self.revisions.now)
@@ -79,9 +80,11 @@ class Ledger:
                   for number in range(keys if size else 0)}
         operations = [op_put(*pair) for pair in values.items()] or [op_delete(group + b"/", group + b"0")]
         self.groups[group].append(write := Transaction({key: hash(value) for key, value in values.items()}))
-        with suppress(grpc.RpcError):
+        try:
             write.revision = client.txn(success=operations).header.revision
             self.revisions.note(write.revision)
+        except grpc.RpcError as error:
+            self.last_error = error.details()
         return write.revision
 
     def verify(self, name: str, listing, at_least: int, is_exact: bool = False) -> None:

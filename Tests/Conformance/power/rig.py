@@ -39,6 +39,15 @@ SECOND_FAILURE_SHARE = 0.2
 FLAGS = ("--max-request-bytes=12000000", "--martlet-log-retention-bytes=0")
 
 
+def eventually(attempt: Callable[[], object], what: str, last_error: Callable[[], object]):
+    """Like `wait_until`, with the reason for the last failed attempt."""
+    try:
+        return wait_until(attempt, what, SECONDS)
+    except AssertionError as failure:
+        failure.add_note(f"last error: {last_error()}")
+        raise
+
+
 @dataclass
 class Phase:
     name: str
@@ -137,10 +146,7 @@ class Rig:
             except grpc.RpcError as error:
                 errors[:] = [error.details()]
                 return None
-        try:
-            return wait_until(attempt, f"{member.name} responds", SECONDS)[0]
-        except AssertionError as failure:
-            raise AssertionError(f"{member.name}: {failure}\nlast error: {errors}") from None
+        return eventually(attempt, f"{member.name} responds", lambda: errors)[0]
 
     def listing(self, member: Member, **fields: object):
         return self.request(member, lambda client: client.range(PREFIX, prefix_end(PREFIX), **fields))
@@ -160,7 +166,7 @@ class Rig:
             assert through or self.cluster.running, "no member runs"
             member = through or self.random.choice(self.cluster.running)
             return self.ledger.write(member.cluster.client(member), group, keys, size)
-        return wait_until(attempt, "a write is acknowledged", SECONDS)
+        return eventually(attempt, "a write is acknowledged", lambda: self.ledger.last_error)
 
     def write_small(self, count: int, writer: int = 0, through: Member | None = None) -> None:
         for _ in range(count):

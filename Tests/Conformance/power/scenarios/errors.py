@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 import signal
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -29,6 +30,7 @@ from power.rig import SECONDS, Rig
 from power.tally import Outcome
 
 STATES_PER_CASE = 2
+REACTION_SECONDS = 5
 FILES = {"WAL": "log/*.wal", "db": "db", "db.pages": "db.pages", "db.meta": "db.meta"}
 # A checkpoint is due after a twentieth of this, so that a few large writes cause one.
 MEMORY_LIMIT = f"--martlet-memory-limit={128 << 20}"
@@ -67,20 +69,28 @@ def write_past_fault(rig: Rig, victim: Member) -> None:
             return
 
 
-def try_listing(rig: Rig, victim: Member) -> grpc.StatusCode | None:
-    """Reads all keys. An error is allowed, and returned; a wrong value is not."""
+def try_listing(rig: Rig, victim: Member) -> bool:
+    """Whether the member lists all keys. An error is allowed, but a wrong value is not."""
     at_least = rig.ledger.revisions.newest(rig.now)
     try:
         listing = rig.cluster.client(victim).range(PREFIX, prefix_end(PREFIX))
-    except grpc.RpcError as error:
-        return error.code()
+    except grpc.RpcError:
+        return False
     rig.ledger.verify(victim.name, listing, at_least)
-    return None
+    return True
 
 
-def wait_started(rig: Rig, victim: Member) -> None:
-    """Until it responds to a status request, or has exited."""
-    wait_until(lambda: not victim.running or rig.cluster.status(victim), f"{victim.name} starts or exits", SECONDS)
+def wait_for_reaction(disk: host.Host, has_ended: Callable[[], bool]) -> None:
+    """Until the work has ended, or has been retrying for a while after an error."""
+    wait_until(lambda: has_ended() or disk.hits(), "the work ends or meets the fault", SECONDS)
+    deadline = time.monotonic() + REACTION_SECONDS
+    wait_until(lambda: time.monotonic() > deadline or has_ended(), "the reaction to the fault", SECONDS)
+
+
+def start_with_fault(rig: Rig, victim: Member) -> None:
+    victim.start(wait=False)
+    wait_for_reaction(rig.host_of[victim], lambda: not victim.running or try_listing(rig, victim))
+    write_past_fault(rig, victim)
 
 
 # -- faults ---------------------------------------------------------------------------------------
@@ -107,9 +117,7 @@ def fail_reads(kind: str, is_lasting: bool, rig: Rig, victim: Member) -> None:
 def fail_reads_at_start(kind: str, is_lasting: bool, rig: Rig, victim: Member) -> bool:
     rig.reboot(victim)
     fail_reads(kind, is_lasting, rig, victim)
-    victim.start(wait=False)
-    wait_started(rig, victim)
-    try_listing(rig, victim)
+    start_with_fault(rig, victim)
     return rig.host_of[victim].hits() > 0
 
 
@@ -162,7 +170,6 @@ def corrupt(kind: str, locate: Callable[[Rig, bytes], int], is_zeroed: bool, rig
         file.flush()
         os.fsync(file)
     victim.start(wait=False)
-    wait_started(rig, victim)
     return True
 
 
@@ -219,7 +226,7 @@ def repair(rig: Rig, victim: Member, needs_restart: bool = True) -> None:
 def refuses(rig: Rig, victim: Member) -> bool:
     """Whether a member with a corrupt file exits with an error or, without peers to repair it, fails the read."""
     def has_decided() -> bool:
-        return not victim.running or try_listing(rig, victim) is None or has_alarm()
+        return not victim.running or try_listing(rig, victim) or has_alarm()
 
     def has_alarm() -> bool:
         with suppress(grpc.RpcError):

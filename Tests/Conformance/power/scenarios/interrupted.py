@@ -10,24 +10,29 @@ from __future__ import annotations
 
 import itertools
 import signal
-import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 from archives import CONTINUOUS
-from cluster import Member, wait_until
+from cluster import Member
 from migration import martlet
 from power.checks import ClusterCheck, OutputCheck, verify_backup, verify_member
 from power.disk import Fault, Request, Survival
 from power.extents import extents_of
 from power.host import Host
 from power.rig import SECONDS, Crash, Rig
-from power.scenarios.errors import MARKED, STATES_PER_CASE, repair, try_listing, write_past_fault
+from power.scenarios.errors import (
+    MARKED,
+    REACTION_SECONDS,
+    STATES_PER_CASE,
+    repair,
+    start_with_fault,
+    wait_for_reaction,
+)
 from power.scenarios.members import leave_behind, run_etcd_first
 from power.tally import Outcome
 
-REACTION_SECONDS = 5
 WRITE_FAULTS = [Fault(requests, is_lasting) for is_lasting in (False, True)
                 for requests in (Request.WRITE, Request.FLUSH, Request.WRITE | Request.FLUSH)]
 READ_FAULTS = [Fault(Request.READ, is_lasting) for is_lasting in (False, True)]
@@ -35,13 +40,6 @@ READ_FAULTS = [Fault(Request.READ, is_lasting) for is_lasting in (False, True)]
 
 def at_random_flush(rig: Rig, fault: Fault, flushes: int) -> Fault:
     return replace(fault, after_flushes=rig.random.randrange(max(flushes, 1)))
-
-
-def wait_for_reaction(disk: Host, has_ended: Callable[[], bool]) -> None:
-    """Until the work has ended, or has been retrying for a while after an error."""
-    wait_until(lambda: has_ended() or disk.hits(), "the work ends or meets the fault", SECONDS)
-    deadline = time.monotonic() + REACTION_SECONDS
-    wait_until(lambda: time.monotonic() > deadline or has_ended(), "the reaction to the fault", SECONDS)
 
 
 def start_under_faults(rig: Rig, victim: Member, faults: list[Fault], inputs: Callable[[], list[Path]] = list) -> None:
@@ -67,12 +65,7 @@ def start_under_faults(rig: Rig, victim: Member, faults: list[Fault], inputs: Ca
 
 def interrupt_start(rig: Rig, victim: Member, name: str) -> None:
     disk = rig.host_of[victim]
-    victim.start(wait=False)
-
-    def has_ended() -> bool:
-        return not victim.running or try_listing(rig, victim) is None
-    wait_for_reaction(disk, has_ended)
-    write_past_fault(rig, victim)
+    start_with_fault(rig, victim)
     if not disk.hits():
         victim.check_alive()
         return rig.job.report(name, Outcome.MISSED)

@@ -18,7 +18,7 @@ from cluster import Cluster, Member, wait_until
 from migration import martlet, tool
 from power.checks import check_write_and_hashes, verify_member
 from power.ledger import Revisions
-from power.rig import SECONDS, Crash, Rig
+from power.rig import SECONDS, Crash, Rig, eventually
 from status import status
 
 FORCED_BUMP = 10**9
@@ -123,10 +123,7 @@ class PromotionCheck:
             member.check_alive()
             results[:] = [martlet("promote", *flags, f"--endpoints={member.url}", status=None)]
             return results[0].returncode == 0
-        try:
-            wait_until(succeeds, "the promotion", SECONDS)
-        except AssertionError as failure:
-            raise AssertionError(f"{failure}\n{results}") from None
+        eventually(succeeds, "the promotion", lambda: results)
 
     def __call__(self, rig: Rig, crash: Crash) -> None:
         members = rig.cluster.members
