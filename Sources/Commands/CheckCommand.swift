@@ -1,5 +1,6 @@
 // CheckCommand.swift: `martlet check`: validates a configuration without starting a member.
-// Belongs here: what can be checked without ports and without the data. Never here: the rules of settings (Settings).
+// Belongs here: combining the checks, and the output. Never here: the rules of settings (Settings), checks that a
+// running member makes too (StartCheck.swift).
 
 internal import Diagnostics
 internal import Formatting
@@ -18,9 +19,9 @@ enum CheckCommand {
             usage: "check", purpose: "validate a configuration without starting",
             summary: """
                 Validates the flags, variables and configuration file that a member would be started with, and its
-                certificates. Without flags, it checks the member on this machine. It opens no port and changes no
-                file, so the member may be running. The exit status is 0 if there are at most warnings, 1 if a file
-                has an error, and 2 if a setting has.
+                certificates, log files and directories. Without flags, it checks the member on this machine with its
+                systemd unit, and includes its restart check if it is running. It opens no port and changes no file.
+                The exit status is 0 if there are at most warnings, 1 if a file has an error, and 2 if a setting has.
                 """,
             fileCount: 0, flags: [OutputFormat.flag], shared: FlagTable.all.map(\.name)),
         run: run)
@@ -31,7 +32,7 @@ enum CheckCommand {
             source: flags.sharedArguments.isEmpty ? "the defaults" : "the command line",
             arguments: flags.sharedArguments, environment: ProcessArguments.environment,
             directory: nil)
-        let member = flags.sharedArguments.isEmpty ? LocalMember.find() ?? given : given
+        let member = flags.sharedArguments.isEmpty ? LocalMember.findWithUnit() ?? given : given
         let syntaxErrors =
             member.service?.errors ?? EnvironmentFile.errors(inValuesOf: member.environment)
         func finish(name: String?, errors: [String], warnings: [String]) throws(CommandError) {
@@ -49,7 +50,9 @@ enum CheckCommand {
             throw .usage((["\(member.source): \(error)"] + syntaxErrors).joined(separator: "; "))
         }
         member.enterDirectory()
-        var (errors, warnings) = (syntaxErrors + errors(of: loaded.configuration), loaded.warnings)
+        var (errors, warnings) = (
+            syntaxErrors + errors(of: loaded.configuration, member), loaded.warnings
+        )
         warnings += loaded.configuration.unsupportedSettings.map {
             "\($0.setting) is refused at a first start: \($0.reason)"
         }
@@ -70,9 +73,17 @@ enum CheckCommand {
             warnings.append("--force-new-cluster can split the cluster: remove it after a recovery")
         }
         warnings += caWarnings(loaded.configuration)
-        if var service = ServiceCheck(member, loaded.configuration) {
-            service.run()
-            (errors, warnings) = (errors + service.errors, warnings + service.warnings)
+        addHostProblems(of: loaded.configuration, member, errors: &errors, warnings: &warnings)
+        // Only a service or a container, which has a directory of its own, can be the running member.
+        if errors.isEmpty, member.directory != nil, member.unit?.isRunning != false {
+            let isRunning = member.unit != nil
+            let problems = try RunningCheck.problems(loaded.configuration, isRunning: isRunning)
+            if problems == nil, isRunning {
+                warnings.append("the running member could not be asked for its restart check")
+            }
+            errors += (problems ?? []).filter(\.isCertain).map(\.text)
+            let doubts = (problems ?? []).filter { !$0.isCertain }.map(\.text)
+            warnings += doubts.filter { [warnings] in !warnings.contains($0) }
         }
         try finish(name: loaded.configuration.name, errors: errors, warnings: warnings)
         for warning in warnings { format.printLine(RowText.line("warning: \(warning)")) }
@@ -85,10 +96,41 @@ enum CheckCommand {
                 "the configuration of \(loaded.configuration.name) from \(member.source) is valid"))
     }
 
-    private static func errors(of configuration: Configuration) -> [String] {
+    /// Checks the files that the member writes, with the permissions of its service if it has one.
+    private static func addHostProblems(
+        of configuration: Configuration, _ member: LocalMember, errors: inout [String],
+        warnings: inout [String]
+    ) {
+        var service = ServiceCheck(member, configuration)
+        let start = StartCheck(configuration, prepared: service?.prepared ?? [])
+        let isRoot = geteuid() == 0
+        // This comes before root's privileges are dropped, because a unit takes ownership of restored files.
+        if isRoot || service == nil, service?.hasSeparateStore != true {
+            let refusal = EmptyStoreGuard.refusal(configuration, environment: member.environment)
+            errors += [start.storeError, refusal].compactMap { $0 }
+        }
+        service?.run()
+        errors += service?.errors ?? []
+        warnings += service?.warnings ?? []
+        guard isRoot || service?.isServiceUser != false else {
+            return warnings.append("permissions were not checked: run this command as root")
+        }
+        errors += start.logErrors + start.listenerErrors + [start.storageError].compactMap { $0 }
+        for directory in start.unwritableDirectories {
+            let text = "cannot create or write \(directory)"
+            if let user = member.service?.user {
+                errors.append("the user \(user) \(text)")
+            } else {
+                // The settings may be meant for another host or user.
+                warnings.append("this user \(text)")
+            }
+        }
+    }
+
+    private static func errors(of configuration: Configuration, _ member: LocalMember) -> [String] {
         var errors = [configuration.credentialFilesError()].compactMap { $0 }
         do throws(ConfigurationError) {
-            _ = try configuration.joinGate()
+            try StartCheck(configuration).loadSecrets(environment: member.environment)
         } catch {
             errors.append("\(error)")
         }

@@ -42,6 +42,11 @@ public func runMartlet() -> Never {
         Console.printLine(isK8sDqlite ? HelpText.k8sDqlite() : HelpText.full())
         Console.finish(0)
     case .run(let configuration, let warnings):
+        let environment = ProcessArguments.environment
+        if let refusal = EmptyStoreGuard.refusal(configuration, environment: environment) {
+            Console.warn("martlet: \(refusal)")
+            exit(EmptyStoreGuard.exitStatus)
+        }
         runServer(
             ProcessSettings(configuration, arguments: arguments, file: file), warnings,
             isCalledEtcd: isEtcd(program))

@@ -19,6 +19,10 @@ struct LocalMember {
     let directory: String?
     /// For a packaged systemd service: its user, and the errors of its environment files.
     var service: (user: String, errors: [String])?
+    /// The service as systemd has loaded it, if systemd was asked.
+    var unit: UnitProperties?
+
+    private static let ownFiles = ["/etc/martlet/martlet.env", "/etc/default/martlet"]
 
     /// The member that this process's environment configures, if any.
     static var inEnvironment: LocalMember? {
@@ -29,6 +33,32 @@ struct LocalMember {
 
     /// The member of this container, of this process's variables, or of a package's service; nil if there is none.
     static func find() -> LocalMember? { ofContainer ?? inEnvironment ?? ofService }
+
+    /// Like `find`, but asks systemd, and so includes the drop-ins and the flags of a service.
+    static func findWithUnit() -> LocalMember? {
+        if let member = ofContainer ?? inEnvironment { return member }
+        let configured = ofService
+        guard hasSystemd else { return configured }
+        let units = ["martlet.service", "etcd.service"].compactMap { UnitProperties($0) }
+            .filter { $0["LoadState"] != "not-found" }
+        let preferences: [(UnitProperties) -> Bool] = [
+            { $0.isRunning && $0.environment["MARTLET_ENVIRONMENT_FILES"] != nil },
+            { $0.name == "\(configured?.service?.user ?? "").service" },
+            { $0.isRunning }, { $0.enablement == "enabled" }, { _ in configured == nil },
+        ]
+        guard let unit = preferences.compactMap({ units.first(where: $0) }).first else {
+            return configured
+        }
+        let files = read(unit.environmentFiles.map(\.path), in: "/", as: unit.user)
+        let variables = unit.environment.merging(files.environment) { $1 }
+        return LocalMember(
+            source: files.environment.isEmpty ? unit.name : files.source,
+            arguments: unit.arguments(with: variables) ?? [], environment: variables,
+            directory: unit.workingDirectory, service: files.service, unit: unit)
+    }
+
+    /// Whether systemd manages this machine, as in sd_booted(3).
+    static var hasSystemd: Bool { InputFile.isDirectory("/run/systemd/system") }
 
     private static var ofContainer: LocalMember? {
         func words(_ name: String) -> [String] {
@@ -46,8 +76,7 @@ struct LocalMember {
 
     /// The member of martlet.service or etcd.service, from the same environment files that systemd reads.
     private static var ofService: LocalMember? {
-        let own = read(
-            ["/etc/martlet/martlet.env", "/etc/default/martlet"], in: "/etc/martlet", as: "martlet")
+        let own = read(ownFiles, in: "/etc/martlet", as: "martlet")
         if own.ifConfigured != nil { return own.withUnitDefaults }
         var etcd = read(["/etc/default/etcd"], in: "/", as: "etcd")
         etcd.arguments = EnvironmentFile.words(of: etcd.environment["DAEMON_ARGS"] ?? "")
@@ -65,6 +94,9 @@ struct LocalMember {
         let data = "/var/lib/\(service?.user ?? "martlet")/default"
         var member = self
         member.environment.merge(["ETCD_NAME": host, "ETCD_DATA_DIR": data]) { given, _ in given }
+        if service?.user == "martlet" {
+            member.environment["MARTLET_ENVIRONMENT_FILES"] = Self.ownFiles.joined(separator: ":")
+        }
         return member
     }
 

@@ -258,6 +258,7 @@ def test_check_names_what_is_wrong_with_a_members_files(tmp_path):
 
     def check(status: int, **more: str) -> str:
         variables = dict(re.findall(r"^(\w+)=(.*)$", (out / "n1/martlet.env").read_text(), re.M))
+        variables = {name: value.replace("/var/lib/martlet", str(tmp_path)) for name, value in variables.items()}
         done = subprocess.run([binary(), "check"], env=variables | more, cwd=out / "n1", capture_output=True, text=True)
         assert done.returncode == status, done
         return done.stdout + done.stderr

@@ -1,6 +1,6 @@
 // ProcessSettings.swift: where this server process got its settings, and what the same start would get now.
 // Belongs here: the arguments, the configuration file, the program and the working directory. Never here: environment
-// files (WatchedEnvironment.swift), judging the settings (RestartCheck.swift).
+// files (WatchedEnvironment.swift), the unit (UnitCheck.swift), judging the settings (RestartCheck.swift).
 
 internal import Diagnostics
 internal import Glibc
@@ -14,6 +14,10 @@ struct ProcessSettings: SettingsSource {
     let shown: [String]
     private let arguments: [String]
     private let environment: WatchedEnvironment
+    /// The service as it was at the start; nil if there is none, or systemd could not be asked.
+    private let startedUnit = SystemdUnit.current().flatMap { UnitProperties($0) }.map {
+        UnitCheck($0)
+    }
     /// The text of a configuration file that cannot be read twice, such as a pipe.
     private let pipedText: String?
     /// Nil unless the program was started by its path.
@@ -24,7 +28,7 @@ struct ProcessSettings: SettingsSource {
     init(_ started: Configuration, arguments: [String], file: (path: String, text: String)?) {
         (self.started, self.arguments) = (started, arguments)
         let (path, variables) = (ProcessArguments.program, ProcessArguments.environment)
-        environment = WatchedEnvironment(variables)
+        environment = WatchedEnvironment(variables, unit: startedUnit?.unit)
         shown =
             Flag.redacting([path] + arguments)
             + Flag.redacting(variables: variables, file: file?.text)
@@ -33,7 +37,19 @@ struct ProcessSettings: SettingsSource {
     }
 
     func next() -> NextSettings {
-        var next = environment.next()
+        let unit = SystemdUnit.current().flatMap { UnitProperties($0) }
+        // A masked or invalid unit has no settings to compare.
+        let loaded = unit?["LoadState"] == "loaded" && startedUnit != nil ? unit : nil
+        var next = environment.next(unit: loaded)
+        if let unit {
+            next.problems += UnitCheck(unit).problems(since: startedUnit)
+        } else if let name = SystemdUnit.current() {
+            next.problems.append(
+                RestartProblem(
+                    .unverified,
+                    "systemd cannot be asked about \(name): check that D-Bus is installed and running"
+                ))
+        }
         if let program, access(program, X_OK) != 0 {
             next.problems.append(
                 RestartProblem(.configuration, "\(program) is missing or not executable"))
@@ -49,7 +65,7 @@ struct ProcessSettings: SettingsSource {
         }
         do throws(ConfigurationError) {
             let outcome = try Configuration.load(
-                arguments: nextArguments(&next), environment: next.environment
+                arguments: nextArguments(&next, unit: loaded), environment: next.environment
             ) {
                 (path) throws(ConfigurationError) in
                 if let pipedText { pipedText } else { try ConfigurationFile.read(path) }
@@ -69,9 +85,7 @@ struct ProcessSettings: SettingsSource {
         let summary =
             switch error {
             case .badValue(let setting, _, _): "\(setting) is not valid"
-            case .file(let path, let problem):
-                "the configuration file \(path) cannot be loaded"
-                    + (problem.hasPrefix("line ") ? " at \(problem.prefix { $0 != ":" })" : "")
+            case .file(let path, _): "the configuration file \(path) cannot be loaded"
             case .missingValue, .refused: "\(error)"
             case .unknownFlag, .strayArgument, .etcdCommand: "an argument is not a known flag"
             case .conflict(let text):
@@ -84,8 +98,14 @@ struct ProcessSettings: SettingsSource {
         return "\(summary); \"martlet check\" with the member's settings shows why"
     }
 
-    /// etcd.service passes DAEMON_ARGS as the first arguments.
-    private func nextArguments(_ next: inout NextSettings) -> [String] {
+    private func nextArguments(_ next: inout NextSettings, unit: UnitProperties?) -> [String] {
+        // The unit's command counts only if decoding it reproduces the arguments of this process.
+        if startedUnit?.unit.arguments(with: environment.started) == arguments,
+            let decoded = unit?.arguments(with: next.environment)
+        {
+            return decoded
+        }
+        // etcd.service passes DAEMON_ARGS as the first arguments.
         let lists = [environment.started, next.environment].map {
             EnvironmentFile.words(of: $0["DAEMON_ARGS"] ?? "")
         }

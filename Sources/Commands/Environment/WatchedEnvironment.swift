@@ -1,4 +1,4 @@
-// WatchedEnvironment.swift: predicts the variables of a member's next start from edits to its environment files.
+// WatchedEnvironment.swift: predicts the variables of a member's next start from edits to its files and unit.
 // Belongs here: which files count, and applying their changes. Never here: their syntax (EnvironmentFile.swift).
 // A service manager or a shell reads these files, and may override them. Only the edits since the start are applied.
 
@@ -18,6 +18,11 @@ struct WatchedEnvironment: Sendable {
         private(set) var errors: [String] = []
         private(set) var hasCarriageReturns = false
 
+        /// A file that was not read at the start.
+        init(unused path: String) {
+            (self.path, stamp, variables) = (path, FileStamp(path: ""), [:])
+        }
+
         init(_ path: String) {
             (self.path, stamp) = (path, FileStamp(path: path))
             if access(path, F_OK) != 0, errno == ENOENT { variables = [:] }
@@ -35,25 +40,49 @@ struct WatchedEnvironment: Sendable {
     let started: [String: String]
     /// As they were at the start; a later file overrides an earlier one.
     private let files: [File]
+    /// The unit's own variables at the start, which the files override.
+    private let unitVariables: [String: String]
+    /// The first of `files`, which the unit named.
+    private let unitPaths: [String]
+    /// Whether systemd reads the files, which strips carriage returns; a shell keeps them in the values.
+    private let isService: Bool
 
-    init(_ environment: [String: String]) {
+    init(_ environment: [String: String], unit: UnitProperties?) {
         started = environment
-        files =
-            environment["MARTLET_ENVIRONMENT_FILES"]?.split(separator: ":").map { File(String($0)) }
-            ?? Self.usualPaths.map(File.init).filter { file in
-                let settings = (file.variables ?? [:]).filter { $0.key.hasPrefix("ETCD_") }
+        unitVariables = unit?.environment ?? [:]
+        let listed = unit?.environmentFiles.map(\.path) ?? []
+        let named = environment["MARTLET_ENVIRONMENT_FILES"]?.split(separator: ":").map(String.init)
+        isService = !listed.isEmpty || environment["INVOCATION_ID"] != nil && named != nil
+        unitPaths = listed
+        // A script between systemd and the member may read files of its own.
+        let own =
+            named
+            ?? Self.usualPaths.filter { path in
+                let settings = (File(path).variables ?? [:]).filter { $0.key.hasPrefix("ETCD_") }
                 return 2 * settings.count { environment[$0.key] == $0.value } > settings.count
             }
+        // A relative path may name one of the unit's files.
+        let scriptPaths = own.filter { !listed.contains(Configuration.absolutePath($0)) }
+        files = (listed + scriptPaths).map { File($0) }
     }
 
-    func next() -> NextSettings {
+    /// - Parameter unit: the service as it is now; nil to assume that it is unchanged.
+    func next(unit: UnitProperties?) -> NextSettings {
         var next = NextSettings(environment: started)
-        var (before, after) = ([String: String](), [String: String]())
+        var (before, after) = (unitVariables, unit?.environment ?? unitVariables)
         var hasUnreadableFile = false
+        let listed = unit?.environmentFiles.map(\.path) ?? unitPaths
+        let paths = listed + files.dropFirst(unitPaths.count).map(\.path)
         for file in files {
+            before.merge(file.variables ?? [:]) { $1 }
+            if file.variables == nil, !paths.contains(file.path) {
+                next.problems.append(RestartProblem(.unverified, "\(file.path) is no longer read"))
+            }
+        }
+        for path in paths {
+            let file = files.first { $0.path == path } ?? File(unused: path)
             let current = File(file.path)
             let old = file.variables ?? [:]
-            before.merge(old) { $1 }
             after.merge(file.variables == nil ? old : current.variables ?? old) { $1 }
             guard file.variables == nil || current.variables == nil else {
                 if let problem = syntaxProblem(of: current, since: file) {
@@ -84,9 +113,6 @@ struct WatchedEnvironment: Sendable {
 
     /// The errors are not quoted, because a malformed line may run a name and a secret together.
     private func syntaxProblem(of current: File, since file: File) -> RestartProblem? {
-        // systemd sets INVOCATION_ID. It strips carriage returns, whereas a shell keeps them in the values.
-        let isService =
-            started["INVOCATION_ID"] != nil && started["MARTLET_ENVIRONMENT_FILES"] != nil
         guard current.errors.allSatisfy(file.errors.contains) else {
             return RestartProblem(
                 isService ? .configuration : .unverified,

@@ -181,7 +181,7 @@ enum CertCommand {
             """
             Wrote \(folder.path.shellWord)/\(member.name). Copy its files, and start the service on that host:
                 \(InitCommand.copyCommand(folder, member, files: "*"))
-                systemctl restart --no-block martlet
+                systemctl enable martlet && systemctl restart --no-block martlet
             Also copy the updated files of the other folders. Running members need no restart.
             """)
     }

@@ -92,8 +92,8 @@ enum InitCommand {
 
             1. Copy each member's files to its host:
             \(copies)
-            2. Start the service on each host:
-                   systemctl restart --no-block martlet
+            2. Enable and start the service on each host:
+                   systemctl enable martlet && systemctl restart --no-block martlet
             3. Bootstrap the cluster on one of them, such as \(first.name):
                    martlet bootstrap
 

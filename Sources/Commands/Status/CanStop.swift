@@ -1,6 +1,7 @@
 // CanStop.swift: `martlet status --can-stop NAME`, the gate between the steps of a rolling restart.
 // Belongs here: finding the member, waiting, output and exit statuses. Never here: the decision (StopVerdict.swift).
 
+internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Formatting
@@ -27,7 +28,7 @@ struct CanStop {
                 let verdict = StopVerdict(stopping: member, in: survey, committed: committed)
                 // A member that has just restarted opens its client port a moment after it follows the leader.
                 let isOpening = member.clientFailure.map {
-                    [.refused, .awaitingQuorum].contains(ConnectionFault($0))
+                    [.refused, .awaitingQuorum].contains($0.fault)
                 }
                 if isLast || verdict.outcome != .no && (verdict.doubts.isEmpty || isOpening != true)
                 {

@@ -50,10 +50,13 @@ package struct RestartProblem: FieldMessage {
 
     package private(set) var cause = ""
     package private(set) var text = ""
+    /// Whether a file that the member has open was deleted or replaced.
+    private(set) var isFileLost = false
 
     private init() {}
 
-    package init(_ cause: Cause, _ text: String) {
+    package init(_ cause: Cause, _ text: String, isFileLost: Bool = false) {
+        self.isFileLost = isFileLost
         // A PEM text in place of a path must not reach the status page, which needs no login.
         let (shown, rest) = text.splitOnce(at: "-----BEGIN")
         (self.cause, self.text) = (
@@ -63,37 +66,12 @@ package struct RestartProblem: FieldMessage {
 
     package static var empty: Self { Self() }
 
-    var isCertain: Bool { cause != Cause.unverified.rawValue }
+    package var isCertain: Bool { cause != Cause.unverified.rawValue }
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
     {
         try fields.field(1, &cause)
         try fields.field(2, &text)
-    }
-}
-
-/// The outcome of new connections to one peer; a failure is empty if the connection worked.
-package struct ConnectionCheck: FieldMessage {
-    package var member: UInt64 = 0
-    /// Whether a connection to the peer was open both before and after the check.
-    package var wasConnected = false
-    /// Why this member could not connect after its own restart, with a new name lookup and the files on disk.
-    package var failure = ""
-    /// Why this process could not connect after the peer's restart, with its cached addresses and loaded certificates.
-    package var redialFailure = ""
-
-    package static var empty: Self { Self() }
-
-    /// The failure that an open connection hides; nil if there is none.
-    package var hiddenFailure: String? {
-        wasConnected ? [failure, redialFailure].first { !$0.isEmpty } : nil
-    }
-
-    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
-    {
-        try fields.field(1, &member)
-        try fields.field(2, &wasConnected)
-        try fields.field(3, &failure)
-        try fields.field(4, &redialFailure)
+        try fields.field(3, &isFileLost)
     }
 }

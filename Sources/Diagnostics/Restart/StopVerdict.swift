@@ -2,6 +2,7 @@
 // Belongs here: the decision and its reasons. Never here: obtaining checks that are new enough (CheckedPoll.swift).
 // Invariant: "yes" needs positive evidence for every condition, so a missing report or check never gives it.
 
+internal import Calls
 internal import Etcd
 
 package struct StopVerdict {
@@ -128,12 +129,15 @@ package struct StopVerdict {
     }
 
     private mutating func checkConnection(
-        from: Survey.Member, to: Survey.Member, _ failure: KeyPath<ConnectionCheck, String>
+        from: Survey.Member, to: Survey.Member,
+        _ failure: KeyPath<ConnectionCheck, ConnectionFailure?>
     ) {
         guard let check = check(of: from) else { return }
+        let trial = check.connection(to: to.row.id)
         let reason =
-            check.connection(to: to.row.id)?[keyPath: failure] ?? "it does not know that member yet"
-        if !reason.isEmpty {
+            trial == nil
+            ? "it does not know that member yet" : trial?[keyPath: failure]?.description
+        if let reason {
             obstacles.append("\(from.name) could not reconnect to \(to.name): \(reason)")
         }
     }

@@ -1,12 +1,31 @@
 // Survey+Restart.swift: findings about members that work now, but would not come back from a restart.
 // Belongs here: these rules and their messages. Never here: whether one member may be stopped (StopVerdict.swift).
 
+internal import Calls
 internal import Etcd
 internal import Member
 
 extension Survey {
     var restartFindings: [Finding] {
         reporting.compactMap(blockedRestart) + hiddenConnectionFailures
+            + [unverifiedRestarts].compactMap { $0 }
+    }
+
+    /// The reasons for which `--can-stop` says "unknown", except a client URL, which has its own finding.
+    private var unverifiedRestarts: Finding? {
+        let evidence = reporting.flatMap { name, report -> [String] in
+            guard let check = report.restart else {
+                return report.isEtcd ? [] : ["\(name) runs a release without restart checks."]
+            }
+            return check.problems.filter { !$0.isCertain }.map { "\(name): \($0.text)" }
+        }
+        guard !evidence.isEmpty else { return nil }
+        return Finding(
+            .restartUnchecked, .risk, "The next start of a member cannot be verified.",
+            evidence: evidence,
+            fix:
+                "Follow the advice above, or undo the change. If it is intended, restart the member while you "
+                + "watch it, and only while the others are healthy.")
     }
 
     var unfinishedChecks: Finding? {
@@ -35,7 +54,8 @@ extension Survey {
             evidence: evidence,
             fix: "Keep \(name) running, repair this on its host, and verify the repair with "
                 + "\"martlet status --can-stop \(name.shellWord)\"."
-                + (evidence.contains { $0.contains("deleted or replaced") } ? lastResort : ""))
+                + (report.restart?.problems.contains(where: \.isFileLost) == true ? lastResort : "")
+        )
     }
 
     /// One finding for each kind of fault, because a firewall or a wrong CA usually affects several links.
@@ -46,9 +66,9 @@ extension Survey {
                 guard let failure = report.restart?.connection(to: target.row.id)?.hiddenFailure
                 else { continue }
                 let (fault, line) = (
-                    ConnectionFault(failure), "\(name) to \(target.name): \(failure)"
+                    failure.fault, "\(name) to \(target.name): \(failure)"
                 )
-                if let index = groups.firstIndex(where: { $0.fault == fault }) {
+                if let index = groups.firstIndex(where: { $0.fault.label == fault.label }) {
                     groups[index].evidence.append(line)
                 } else {
                     groups.append((fault, target, [line]))
@@ -71,6 +91,6 @@ extension MemberReport {
     /// A dead connection stays open for seconds, until its pings time out.
     func reaches(_ member: UInt64) -> Bool {
         guard let link = link(to: member), link.isConnected else { return false }
-        return !link.isUnresponsive || restart?.connection(to: member)?.redialFailure ?? "" == ""
+        return !link.isUnresponsive || restart?.connection(to: member)?.redialFailure == nil
     }
 }

@@ -19,12 +19,14 @@ final class DirectoryCheck: Sendable {
     /// The identities of the files that stay open, by name; another file at the same path lacks the later writes.
     private let openFiles: [(name: String, id: FileIdentity?)]
 
+    private static let openNames = ["db", FileName.sideFile, "db.meta"]
+
     init(_ directory: DataDirectory, of identity: Identity, log: LogStore, status: SharedStatus) {
         self.status = status
         (self.identity, self.log, folder, logFolder) = (
             identity, log, directory.path, directory.logPath
         )
-        openFiles = ["db", FileName.sideFile, "db.meta"].map {
+        openFiles = Self.openNames.map {
             ($0, FileIdentity(path: "\(directory.path)/\($0)"))
         }
     }
@@ -33,10 +35,15 @@ final class DirectoryCheck: Sendable {
         if let error = Self.accessError(logFolder, R_OK | W_OK | X_OK) {
             return [RestartProblem(.wal, error)]
         }
-        if let path = log?.displacedSegment { return [RestartProblem(.wal, Self.lostText(path))] }
-        if let error = permissionError ?? lostFileError ?? spaceError {
+        if let path = log?.displacedSegment {
+            return [RestartProblem(.wal, Self.lostText(path), isFileLost: true)]
+        }
+        let folders = [folder, logFolder]
+        if let error = Self.permissionError(in: folders) {
             return [RestartProblem(.storage, error)]
         }
+        if let error = lostFileError { return [RestartProblem(.storage, error, isFileLost: true)] }
+        if let error = Self.spaceError(in: folders) { return [RestartProblem(.storage, error)] }
         do throws(CommandError) {
             try checkStart(next)
             return []
@@ -82,20 +89,21 @@ final class DirectoryCheck: Sendable {
         }
     }
 
-    private var permissionError: String? {
-        let staging = "\(folder)/incoming"
-        if let error = Self.accessError(staging, R_OK | W_OK | X_OK), InputFile.isDirectory(staging)
-        {
-            return error
-        }
-        for directory in [folder, logFolder] {
-            if let error = Self.accessError(directory, R_OK | W_OK | X_OK) { return error }
+    /// Why the folders of a store and of its WAL, or their files, cannot be written.
+    static func permissionError(in folders: [String]) -> String? {
+        for directory in folders {
+            let staging = "\(directory)/incoming"
+            if let error = accessError(staging, R_OK | W_OK | X_OK), InputFile.isDirectory(staging)
+            {
+                return error
+            }
+            if let error = accessError(directory, R_OK | W_OK | X_OK) { return error }
             guard case .success(let names) = Result(catching: { try PosixDisk().list(directory) })
             else {
                 return "\(directory) cannot be listed"
             }
             let known =
-                openFiles.map(\.name) + [
+                openNames + [
                     FileName.identity, FileName.lock, LogDirectory.ownerName, "log",
                 ]
             for name in names where known.contains(name) || LogStore.isSegment(name) {
@@ -128,8 +136,8 @@ final class DirectoryCheck: Sendable {
         return [ENOENT, EISDIR, EMFILE].contains(errno) ? nil : errorText(path)
     }
 
-    private var spaceError: String? {
-        for directory in [folder, logFolder] {
+    static func spaceError(in folders: [String]) -> String? {
+        for directory in folders {
             var space = statvfs()
             guard statvfs(directory, &space) == 0 else { continue }
             // Some file systems report no sizes, or have no fixed number of inodes.

@@ -13,14 +13,31 @@ struct ListenerCheck {
     private let mayOverlap: Bool
 
     init(running: Configuration, next: Configuration) {
-        func urls(_ settings: Configuration) -> [EndpointURL] {
-            settings.clientListeners.map(\.url) + settings.listenMetricsURLs
-                + settings.listenPeerURLs
-        }
-        held = urls(running)
-        wanted = urls(next)
+        held = Self.urls(running)
+        wanted = Self.urls(next)
         // Unchanged listeners have started together before: a single node can do without its default peer port.
         mayOverlap = next.socketReusePort || wanted == held && !running.socketReusePort
+    }
+
+    private static func urls(_ settings: Configuration) -> [EndpointURL] {
+        settings.clientListeners.map(\.url) + settings.listenMetricsURLs + settings.listenPeerURLs
+    }
+
+    /// The errors that do not depend on which ports are in use, for a member that may be running.
+    static func errors(of settings: Configuration, skipping isSkipped: (String) -> Bool) -> [String]
+    {
+        let check = ListenerCheck(running: settings, next: settings)
+        let optionalPort = EndpointURL(valid: "http://localhost:2380")
+        let needed =
+            settings.listenPeerURLs == [optionalPort].compactMap { $0 }
+            ? Array(check.wanted.dropLast()) : check.wanted
+        return needed.enumerated().compactMap { index, url -> String? in
+            let rival = settings.socketReusePort ? nil : needed[..<index].first { overlap($0, url) }
+            let error =
+                rival.map { "\($0) has the same port" }
+                ?? (url.scheme.isUnix && !isSkipped(url.host) ? check.socketError(url.host) : nil)
+            return error.map { "cannot listen on \(url): \($0)" }
+        }
     }
 
     var errors: [String] {

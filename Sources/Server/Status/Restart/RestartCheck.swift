@@ -2,6 +2,7 @@
 // Belongs here: combining the checks of settings, certificates, files and connections. Never here: scheduling
 // (RestartChecker.swift). A check changes no file, and leaves the member's own connections alone.
 
+internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
@@ -121,10 +122,7 @@ struct RestartCheck: Sendable {
             ]
         }
         do throws(ConfigurationError) {
-            _ = try next.joinGate()
-            if next.backup.bucket != nil, let environment {
-                _ = try BucketAccess(environment, read: ArchiveLocation.readText)
-            }
+            try StartCheck(next).loadSecrets(environment: environment)
             return []
         } catch .file(let path, let problem) where path == next.joinTokenFile {
             return [RestartProblem(.configuration, "--martlet-join-token-file: \(problem)")]
@@ -180,13 +178,13 @@ struct RestartCheck: Sendable {
         return Parallel.map(trials, until: MonotonicClock.nanoseconds + 60_000_000_000) {
             [tls] trial in
             var check = ConnectionCheck.with { $0.member = trial.peer.id }
-            check.failure = trial.failure(with: nextTLS, uncached) ?? ""
+            check.failure = trial.failure(with: nextTLS, uncached)
             // A second attempt after a timeout would delay the result beyond the deadline of `martlet status`.
             let needsSecond =
-                check.failure.isEmpty ? !hasSameTLS : !ConnectionFault.isTimeout(check.failure)
+                check.failure.map { !$0.fault.isTimeout } ?? !hasSameTLS
             check.redialFailure =
                 needsSecond
-                ? trial.failure(with: tls, ServiceEndpoints.peerResolver) ?? "" : check.failure
+                ? trial.failure(with: tls, ServiceEndpoints.peerResolver) : check.failure
             return check
         }.compactMap { $0 }
     }

@@ -4,7 +4,6 @@
 
 internal import Diagnostics
 internal import Etcd
-internal import Glibc
 internal import Member
 internal import Settings
 internal import Transport
@@ -18,7 +17,7 @@ struct SettingsChange {
     let bytesInUse: Int64
 
     var problems: [RestartProblem] {
-        var texts = ListenerCheck(running: running, next: next).errors + logErrors
+        var texts = ListenerCheck(running: running, next: next).errors + StartCheck(next).logErrors
         if next.forceNewCluster {
             texts.append("--force-new-cluster is set, and can split the cluster: remove it")
         }
@@ -39,28 +38,6 @@ struct SettingsChange {
         ]
         return texts.map { RestartProblem(.configuration, $0) }
             + (listeners + [clientURLProblem, peerTLSProblem, clientTLSProblem]).compactMap { $0 }
-    }
-
-    private var logErrors: [String] {
-        (next.logOutputs + [next.auditLogOutput].compactMap { $0 }).compactMap { output in
-            guard case .file(let path) = output else { return nil }
-            guard !path.hasSuffix("/") else { return "the log \(path) names a folder" }
-            // Omitting O_CREAT leaves the disk unchanged, and O_NONBLOCK keeps a pipe from blocking.
-            let descriptor = open(path, O_WRONLY | O_APPEND | O_NONBLOCK | O_CLOEXEC)
-            guard descriptor < 0 else {
-                close(descriptor)
-                return nil
-            }
-            let (code, folder) = (errno, DataDirectory.parent(of: path))
-            guard code == ENOENT else {
-                return "cannot write the log \(path): \(String(cString: strerror(code)))"
-            }
-            let error =
-                output == next.auditLogOutput
-                ? DirectoryCheck.creationError(in: folder)
-                : DirectoryCheck.accessError(folder, W_OK | X_OK)
-            return error.map { "cannot write the log \(path): \($0)" }
-        }
     }
 
     private func listenerProblem(

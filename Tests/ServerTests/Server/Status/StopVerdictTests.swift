@@ -1,6 +1,7 @@
 // StopVerdictTests.swift: whether the first of five members may be stopped, given made-up reports.
 // Belongs here: states that real processes rarely hold still in. Never here: the checks (test_can_stop.py).
 
+import Calls
 import Etcd
 import Testing
 
@@ -57,8 +58,23 @@ import Testing
     }
 
     @Test func aPeerNeedsOnlyItsRunningProcessToReconnect() {
-        #expect(outcome { if $0.id == 2 { $0.restart?.connections[0].failure = "x" } } == .yes)
-        #expect(outcome { if $0.id == 2 { $0.restart?.connections[0].redialFailure = "x" } } == .no)
-        #expect(outcome { if $0.id == 1 { $0.restart?.connections[0].failure = "x" } } == .no)
+        #expect(
+            outcome {
+                if $0.id == 2 {
+                    $0.restart?.connections[0].failure = ConnectionFailure(.other, "x")
+                }
+            } == .yes)
+        #expect(
+            outcome {
+                if $0.id == 2 {
+                    $0.restart?.connections[0].redialFailure = ConnectionFailure(.other, "x")
+                }
+            } == .no)
+        #expect(
+            outcome {
+                if $0.id == 1 {
+                    $0.restart?.connections[0].failure = ConnectionFailure(.other, "x")
+                }
+            } == .no)
     }
 }

@@ -1,18 +1,21 @@
-// ServiceCheck.swift: the part of `martlet check` for a packaged service: its user and its host.
+// ServiceCheck.swift: the part of `martlet check` for a service: its unit, its user and its host.
 // Belongs here: problems that loading the settings as root would miss. Never here: settings (CheckCommand.swift).
 
+internal import Diagnostics
 internal import Etcd
 internal import Glibc
-internal import Member
 internal import NIOCore
 internal import Server
 internal import Settings
 
-/// Checks a systemd service; drops root privileges, so it must be the command's last step.
+/// Checks a systemd service; drops root privileges, so later checks have the service's permissions.
 struct ServiceCheck {
     private(set) var errors: [String] = []
     private(set) var warnings: [String] = []
+    /// Whether this process now has the permissions of the service.
+    private(set) var isServiceUser = false
     private let user: String
+    private let unit: UnitProperties?
     private let configuration: Configuration
 
     /// The files and directories that martlet.service gives to its user before it starts the member.
@@ -21,13 +24,25 @@ struct ServiceCheck {
         "/var/lib/martlet/\($0)"
     }
 
+    /// The directories that the unit creates for its user.
+    var prepared: [String] {
+        unit?.preparedDirectories ?? (user == "martlet" ? Self.preparedDirectories : [])
+    }
+
+    /// Whether an earlier martlet-etcd put the store beside --data-dir, where its start script keeps using it.
+    var hasSeparateStore: Bool {
+        let folders = ["/var/lib/martlet/etcd", "\(configuration.dataDirectory)/martlet"]
+        return user == "etcd" && folders.contains { access("\($0)/identity", F_OK) == 0 }
+    }
+
     /// Nil unless the member is run by a systemd service.
     init?(_ member: LocalMember, _ configuration: Configuration) {
         guard let service = member.service else { return nil }
-        (user, self.configuration) = (service.user, configuration)
+        (user, unit, self.configuration) = (service.user, member.unit, configuration)
     }
 
     mutating func run() {
+        checkUnit()
         let urls =
             configuration.listenClientURLs + configuration.listenPeerURLs
             + configuration.listenMetricsURLs
@@ -36,11 +51,14 @@ struct ServiceCheck {
                 "this host does not have the address \(host): are these the files of another member?"
             )
         }
-        guard geteuid() == 0, let account = getpwnam(user)?.pointee else { return }
+        guard let account = getpwnam(user)?.pointee else { return }
+        isServiceUser = geteuid() == account.pw_uid
+        guard geteuid() == 0 else { return }
         let present = Set(configuration.tlsFiles).sorted().filter { access($0, R_OK) == 0 }
         guard initgroups(user, account.pw_gid) == 0, setgid(account.pw_gid) == 0,
             setuid(account.pw_uid) == 0
         else { return }
+        isServiceUser = true
         for file in present where access(file, R_OK) != 0 {
             let text = "the user \(user) cannot read \(file)"
             if user == "martlet", Self.preparedFiles.contains(file), Self.isOwnedByRoot(file) {
@@ -50,24 +68,29 @@ struct ServiceCheck {
                 errors.append(text)
             }
         }
-        checkDirectories()
     }
 
-    private mutating func checkDirectories() {
-        let directories = [
-            configuration.dataDirectory, configuration.walDirectory, configuration.backup.directory,
-        ]
-        for directory in directories where !directory.isEmpty {
-            guard user != "martlet" || !Self.preparedDirectories.contains(directory) else {
-                continue
+    private mutating func checkUnit() {
+        guard let unit else {
+            if LocalMember.hasSystemd {
+                warnings.append(
+                    "systemd reports no unit for these settings, so drop-ins were not checked")
             }
-            var existing = directory
-            while access(existing, F_OK) != 0, errno == ENOENT, existing.count > 1 {
-                existing = DataDirectory.parent(of: existing)
+            return
+        }
+        let check = UnitCheck(unit)
+        errors += check.errors + [check.userError].compactMap { $0 }
+        guard errors.isEmpty else { return }
+        errors += [check.pendingEdit].compactMap { $0 }
+        if let problem = check.bootProblem {
+            if problem.isCertain, unit.isRunning {
+                errors.append(problem.text)
+            } else {
+                warnings.append(problem.text)
             }
-            if access(existing, W_OK | X_OK) != 0 {
-                errors.append("the user \(user) cannot create or write \(directory)")
-            }
+        }
+        if unit.arguments(with: [:]) == nil {
+            warnings.append("\(unit.name) runs \(unit.program), whose flags were not checked")
         }
     }
 

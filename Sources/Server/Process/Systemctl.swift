@@ -1,0 +1,52 @@
+// Systemctl.swift: runs a read-only query of systemctl.
+// Belongs here: starting, reading and reaping it. Never here: what its output means (UnitProperties.swift).
+// Any user may query systemd, but only root can without the D-Bus system bus.
+
+internal import CProcess
+internal import Glibc
+internal import Machine
+
+package enum Systemctl {
+    private static let timeoutNanoseconds: UInt64 = 5_000_000_000
+    private static let outputBytesMax = 1 << 20
+
+    /// The standard output, whatever the exit status; nil if there is none, or it did not end in time.
+    package static func output(_ arguments: [String]) -> String? {
+        let shell = process_open_executable("/bin/sh")
+        guard shell >= 0 else { return nil }
+        defer { close(shell) }
+        var ends: [Int32] = [-1, -1]
+        let type = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
+        guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { return nil }
+        defer { close(ends[0]) }
+        // The child inherits the socket as descriptor 0. It gets none of this process's variables, such as secrets.
+        let script = "exec systemctl \"$@\" >&0 </dev/null 2>/dev/null"
+        let (words, variables): ([String], [String]) = (
+            ["sh", "-c", script, "sh"] + arguments, ["PATH=/usr/bin:/bin", "LC_ALL=C"]
+        )
+        let line = words.map { strdup($0) } + [nil]
+        let environment = variables.map { strdup($0) } + [nil]
+        defer { for text in line + environment { free(text) } }
+        let pid = process_spawn(shell, ends[1], line, environment)
+        close(ends[1])
+        guard pid > 0 else { return nil }
+        let bytes = read(ends[0])
+        kill(pid, SIGKILL)
+        while waitpid(pid, nil, 0) < 0, errno == EINTR {}
+        return bytes.isEmpty ? nil : String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Reads until EOF; empty after a timeout or too much output.
+    private static func read(_ descriptor: Int32) -> [UInt8] {
+        let deadline = MonotonicClock.nanoseconds + timeoutNanoseconds
+        var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))
+        while MonotonicClock.nanoseconds < deadline, bytes.count <= outputBytesMax {
+            var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+            guard poll(&wanted, 1, 200) > 0 else { continue }
+            let count = Glibc.read(descriptor, &buffer, 4096)
+            guard count > 0 else { return count == 0 ? bytes : [] }
+            bytes += buffer[..<count]
+        }
+        return []
+    }
+}
