@@ -3,15 +3,19 @@
 # starts the archive and the image. `make try-packages`.
 #   try.sh [SUITE...]      default: bookworm trixie; noble is Ubuntu 24.04
 # Needs root, apt's network, 3 GB of disk, and what deb.sh, tarball.sh and image.sh have left in .build/packages.
+# MARTLET_PACKAGES names another folder of packages, MARTLET_ROOTS a folder that keeps the root file systems for later
+# runs, and MARTLET_TRIALS some of the trials below, such as "martlet_cluster etcd_cluster".
 # Belongs here: what a user does and sees. Never here: how the server behaves (Tests/Conformance).
 set -euo pipefail
-PACKAGES=$(cd "$(dirname "$0")/../.build/packages" && pwd)
+PACKAGES=$(cd "${MARTLET_PACKAGES:-$(dirname "$0")/../.build/packages}" && pwd)
+TRIALS=${MARTLET_TRIALS:-martlet etcd places martlet_cluster etcd_cluster}
 MIRROR=${MARTLET_MIRROR:-http://deb.debian.org/debian}
 UBUNTU=${MARTLET_UBUNTU_MIRROR:-http://archive.ubuntu.com/ubuntu}
 [ $# -gt 0 ] || set -- bookworm trixie
 [ "$(id -u)" = 0 ] || { echo 'try.sh must run as root, because it creates root file systems' >&2; exit 1; }
-apt-get -qq install -y --no-install-recommends debootstrap systemd-container skopeo umoci >/dev/null
+apt-get -qq -o DPkg::Lock::Timeout=300 install -y --no-install-recommends debootstrap systemd-container skopeo umoci >/dev/null
 WORK=$(mktemp -d /var/tmp/martlet-try.XXXXXX)
+ROOTS=${MARTLET_ROOTS:-$WORK}
 trap '[ $? = 0 ] || cat "$WORK/log" >&2; halt; rm -rf "$WORK"' EXIT
 CLEAN=(env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive ETCDCTL_API=3)
 process= began=0
@@ -19,24 +23,22 @@ process= began=0
 # ---- machines -----------------------------------------------------------------------------------
 make_root() { # a root file system, in whose cache are the packages that come later
   local components=main mirror=$MIRROR
-  root=$WORK/$suite
+  root=$ROOTS/$suite.new
+  rm -rf "$root"
   # etcd is in Ubuntu's second component.
   [ "$suite" != noble ] || components=main,universe mirror=$UBUNTU
   debootstrap --variant=minbase --include=systemd-sysv,dbus --components="$components" "$suite" "$root" "$mirror"
   echo '127.0.0.1 localhost box' >"$root/etc/hosts"
   cp "$PACKAGES"/*.deb "$root/root"
-  # The release after this one, as far as apt can tell.
-  dpkg-deb -R "$PACKAGES"/martlet_*.deb "$WORK/next"
-  sed -i 's/^Version: .*/&+1/' "$WORK/next/DEBIAN/control"
-  dpkg-deb -Znone -b "$WORK/next" "$root/root/next.deb"
-  rm -r "$WORK/next"
   systemd-nspawn --quiet --register=no --keep-unit -D "$root" "${CLEAN[@]}" sh -euc 'apt-get update; cd /root
     apt-get install -y --download-only ./martlet_*.deb ./martlet-etcd_*.deb
-    apt-get install -y --download-only etcd-server'
+    apt-get install -y --download-only etcd-server; rm ./*.deb'
+  mv "$root" "$ROOTS/$suite"
 }
 
 boot() { # starts a copy of the root file system, with a network of its own
-  cp -a "$WORK/$suite" "$WORK/machine"
+  cp -a "$ROOTS/$suite" "$WORK/machine"
+  cp "$PACKAGES"/*.deb "$WORK/machine"/root
   systemd-nspawn --quiet --register=no --keep-unit --boot --private-network --machine=box -D "$WORK/machine" \
     </dev/null >"$WORK/log" 2>&1 &
   until process=$(pgrep -P $!) && on_it systemctl is-system-running --wait >/dev/null 2>&1; do sleep 0.1; done
@@ -72,6 +74,11 @@ passed() {
 
 try_martlet() {
   boot
+  # The release after this one, as far as apt can tell.
+  dpkg-deb -R "$PACKAGES"/martlet_*.deb "$WORK/next"
+  sed -i 's/^Version: .*/&+1/' "$WORK/next/DEBIAN/control"
+  dpkg-deb -Znone -b "$WORK/next" "$WORK/machine"/root/next.deb >"$WORK/log"
+  rm -r "$WORK/next"
   began=$SECONDS
   apt install ./martlet_*.deb
   sees OK etcdctl put greeting hello
@@ -185,10 +192,10 @@ try_places() { # etcd's data where its owner put it
   halt
 }
 
+. "$(dirname "$0")/try-cluster.sh"
+
 for suite; do
-  make_root >"$WORK/log" 2>&1
-  try_martlet
-  try_etcd
-  try_places
+  [ -d "$ROOTS/$suite" ] || make_root >"$WORK/log" 2>&1
+  for trial in $TRIALS; do "try_$trial"; done
   rm -rf "${WORK:?}/$suite"
 done
