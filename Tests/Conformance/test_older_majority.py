@@ -132,9 +132,11 @@ def test_entries_of_a_higher_term_do_not_replace_it(reverted: Cluster, tmp_path:
 def test_a_snapshot_does_not_replace_it(reverted: Cluster, tmp_path: Path) -> None:
     *older, newer = reverted.members
     write_others(reverted, 2 * len(LOST))
+    segments = [min((member.data_dir / "log").glob("*.wal")) for member in older]
     for number in range(SEGMENT_MEBIBYTES + 2):
         reverted.client(0).put(b"large", random.Random(number).randbytes(1 << 20))
-    # A clean stop writes a checkpoint, which releases the first segment of the log.
+    wait_until(lambda: not any(segment.exists() for segment in segments), "a checkpoint releases the first segment")
+    # The restart drops the entries that the leader still has in memory.
     for member in older:
         member.stop()
     start_all(reverted, older)
