@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TextIO, TypeVar
 
 from power.disk_server import Disks
-from power.host import FILE_SYSTEMS
+from power.host import FILE_SYSTEMS, run
 from power.tally import Outcome
 
 Case = TypeVar("Case")
@@ -60,6 +60,13 @@ class Job:
         first = list(FILE_SYSTEMS).index(self.file_system.name) * len(chosen) // len(FILE_SYSTEMS)
         self.cases_taken += 1
         return chosen[(first + self.cases_taken) % len(chosen)]
+
+    def preloading(self, name: str) -> dict[str, str]:
+        """Compiles a C file of this folder, and returns the environment that loads it into a process."""
+        library = self.folder / f"{name}.so"
+        if not library.exists():
+            run("cc", "-shared", "-fPIC", "-o", library, Path(__file__).with_name(f"{name}.c"))
+        return {"LD_PRELOAD": str(library)}
 
     def report(self, phase: str, outcome: Outcome, note: str = "") -> None:
         self.counts[outcome] += 1

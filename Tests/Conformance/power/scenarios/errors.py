@@ -54,6 +54,13 @@ def files(member: Member, kind: str) -> list[Path]:
     return sorted((member.data_dir / "member/martlet").glob(FILES[kind]))
 
 
+def evict(paths: list[Path]) -> None:
+    """Drops their clean pages from the page cache, as the kernel may at any time."""
+    for path in paths:
+        with open(path, "rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
 def write_until(rig: Rig, is_done: Callable[[], object], megabytes_max: int = 16) -> None:
     """Grows the database; the writes may fail."""
     for number in range(megabytes_max):
@@ -105,13 +112,23 @@ def fail_writes(requests: Request, is_lasting: bool, kind: str | None, rig: Rig,
     return disk.hits() > 0
 
 
+def evict_during_restart(rig: Rig, victim: Member) -> bool:
+    """The pages of a failed write are clean, so they can vanish after the member has read them once."""
+    if not fail_writes(Request.WRITE, False, "WAL", rig, victim):
+        return False
+    victim.environment = rig.job.preloading("evicting_reads")
+    try:
+        repair(rig, victim)
+    finally:
+        victim.environment = {}
+    verify_member(rig, victim, rig.now)
+    return True
+
+
 def fail_reads(kind: str, is_lasting: bool, rig: Rig, victim: Member) -> None:
-    """Also evicts the files from the page cache."""
     disk = rig.host_of[victim]
     disk.inject(Fault(Request.READ, is_lasting, extents=extents_of(disk, files(victim, kind))))
-    for path in files(victim, kind):
-        with open(path, "rb") as file:
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    evict(files(victim, kind))
 
 
 def fail_reads_at_start(kind: str, is_lasting: bool, rig: Rig, victim: Member) -> bool:
@@ -184,6 +201,7 @@ def within_marker(marker: bytes, _: Rig, database: bytes) -> int:
 
 def all_cases(marker: bytes) -> list[Case]:
     cases = [Case("read errors in db while running", fail_reads_while_running),
+             Case("eviction of a failed write during the restart", evict_during_restart, needs_overwrites=True),
              Case("full disk", fill_disk, needs_restart=False),
              Case("stalled disk", stall_disk, needs_restart=False),
              Case("file system shutdown", shut_file_system_down)]

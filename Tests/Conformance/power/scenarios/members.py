@@ -11,14 +11,12 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
-from pathlib import Path
 
 import grpc
 
 from cluster import Member, wait_until
 from migration import martlet, tool
 from power.checks import ClusterCheck, Promise
-from power.host import run
 from power.ledger import PREFIX
 from power.rig import SECONDS, Rig
 from server import binary
@@ -145,10 +143,9 @@ def two_disks(rig: Rig) -> None:
 def delayed(rig: Rig) -> None:
     # A follower saves late only while the quorum responds within 4 ms, which these disks do only on a slow clock.
     members = rig.create_cluster(3)
-    library = rig.job.folder / "slow_clock.so"
-    run("cc", "-shared", "-fPIC", "-o", library, Path(__file__).parents[1] / "slow_clock.c")
+    environment = rig.job.preloading("slow_clock")
     for member in members:
-        member.environment = {"LD_PRELOAD": str(library)}
+        member.environment = environment
         member.flags += ["--heartbeat-interval=40", "--election-timeout=200"]
     rig.start()
     for member in members:
