@@ -274,6 +274,7 @@ class Rig:
         try:
             for host in self.hosts:
                 host.boot(moment, *boots[host])
+            booted = self.now  # Before this, some hosts still have the disks of the recording's end.
             crash.phase.check(self, crash)
         except AssertionError as failure:
             if self.job.is_control and isinstance(failure, LostWrite):
@@ -285,7 +286,7 @@ class Rig:
             if is_first and self.random.random() < SECOND_FAILURE_SHARE and self.job.wants_states():
                 end = self.now
                 self.power_off()
-                again = self.moments(begin, end)[:1]
+                again = self.moments(booted, end)[:1]
         self.power_off()
         for second in again:
             self.try_state(crash, second)
