@@ -217,8 +217,7 @@ extension LogStore {
         var scan = scan
         found.tornTail = try scan.tornTail(at: stop)
         let from = lastFrame == LogLimits.sectorBytes ? 0 : lastFrame ?? 0
-        let to = lastFrame == nil ? LogLimits.sectorBytes : stop
-        let tail = try scan.bytes(from, to - from)
+        let tail = (from == 0 ? scan.headerSector : []) + scan.lastFrameBytes
         let tornTail = found.tornTail
         let unreadable = scan.unreadable
         let file = scan.file

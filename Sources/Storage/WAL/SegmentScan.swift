@@ -12,6 +12,11 @@ struct SegmentScan {
     let header: LogSegmentHeader?
     /// The offsets of unreadable blocks, which appear as zeros in `window`.
     private(set) var unreadable: [Int] = []
+    /// The header's sector and the last valid frame, exactly as they were verified.
+    ///
+    /// A second read may return other bytes: after a failed sync, the kernel can evict pages that it never wrote.
+    let headerSector: [UInt8]
+    private(set) var lastFrameBytes: [UInt8] = []
     /// The error of the most recent unreadable block.
     private var failure: DiskError?
     private var window: [UInt8] = []
@@ -22,21 +27,15 @@ struct SegmentScan {
         self.sequence = sequence
         path = file.path
         size = Int(clamping: try onDisk { () throws(DiskError) in try file.size() })
-        var first = [UInt8](repeating: 0, count: LogSegmentHeader.bytes)
+        var first = [UInt8](repeating: 0, count: LogLimits.sectorBytes)
         try onDisk { () throws(DiskError) in try file.read(into: &first, at: 0) }
+        headerSector = first
         switch first.withUnsafeBytes({ LogSegmentHeader.read($0) }) {
         case .header(let header): self.header = header.sequence == sequence ? header : nil
         case .version(let version):
             throw .incompatible(file: path, found: "log format \(version)")
         case .none: header = nil
         }
-    }
-
-    /// Copies `count` bytes at `offset`, fewer at the end of the file.
-    mutating func bytes(_ offset: Int, _ count: Int) throws(StorageError) -> [UInt8] {
-        let span = try fill(offset, count)
-        try checkReadable(offset, count)
-        return Array(window[span])
     }
 
     /// Throws the disk's error if this range, which `fill` must have loaded, overlaps an unreadable block.
@@ -76,7 +75,10 @@ struct SegmentScan {
         else {
             return nil
         }
-        let span = try fill(bodyOffset, frame.bodyBytes)
+        let headerBytes = Array(window[try fill(offset, LogFrameHeader.bytes)])
+        let frameBytes = LogStore.frameBytes(frame.bodyBytes)
+        let padded = try fill(bodyOffset, frameBytes - LogFrameHeader.bytes)
+        let span = padded.prefix(frame.bodyBytes)
         try checkReadable(bodyOffset, frame.bodyBytes)
         guard span.count == frame.bodyBytes, isIntact(frame, span) else { return nil }
         try window.withUnsafeBufferPointer { (all) throws(StorageError) in
@@ -95,7 +97,8 @@ struct SegmentScan {
                 position += record.recordBytes
             }
         }
-        return LogStore.frameBytes(frame.bodyBytes)
+        lastFrameBytes = headerBytes + window[padded]
+        return frameBytes
     }
 
     /// Whether a frame's record count and checksums match, including records of unknown types.
