@@ -101,7 +101,7 @@ extension QueryEngine {
     private func begin() throws(QueryFailure) {
         let connection: Connection
         do throws(StorageError) {
-            connection = try PageVFS.connect(to: pages)
+            connection = try ReadOnlyVFS.connect(to: pages)
             self.connection = connection
             values = StoredValueSQL(connection: connection)
             ViewModule.add(to: connection.handle)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 import shutil
 import subprocess
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -21,7 +22,8 @@ from server import READY, Server, binary
 pytestmark = [pytest.mark.cluster, pytest.mark.martlet]
 
 CAUSE = "a majority was started on older disks"
-LOST = {b"lost/%02d" % number: random.Random(number).randbytes(500) for number in range(40)}
+# So small that the majority rewrites every page that they are in.
+LOST = {b"lost/%02d" % number: b"v" for number in range(40)}
 SEGMENT_MEBIBYTES = 64
 
 
@@ -43,7 +45,7 @@ def raise_term(cluster: Cluster, term: int) -> None:
 
 def write_others(cluster: Cluster, count: int) -> None:
     for number in range(count):
-        cluster.client(0).put(b"other/%02d" % number, random.Random(len(LOST) + number).randbytes(500))
+        cluster.client(0).put(b"other/%02d" % number, b"w")
 
 
 def lost_keys(client: Client) -> dict[bytes, bytes]:
@@ -131,10 +133,12 @@ def test_entries_of_a_higher_term_do_not_replace_it(reverted: Cluster, tmp_path:
 
 def test_a_snapshot_does_not_replace_it(reverted: Cluster, tmp_path: Path) -> None:
     *older, newer = reverted.members
+    time.sleep(1)  # Revisions have their times in whole seconds.
     write_others(reverted, 2 * len(LOST))
     segments = [min((member.data_dir / "log").glob("*.wal")) for member in older]
     for number in range(SEGMENT_MEBIBYTES + 2):
         reverted.client(0).put(b"large", random.Random(number).randbytes(1 << 20))
+    reverted.client(0).compact(reverted.client(0).revision())
     wait_until(lambda: not any(segment.exists() for segment in segments), "a checkpoint releases the first segment")
     # The restart drops the entries that the leader still has in memory.
     for member in older:

@@ -102,9 +102,22 @@ package final class SnapshotFetch {
         #if SIMULATION
             if PeerBug.otherHistoryOverwritten.isPlanted { return try staging.finish() }
         #endif
-        let hasHistory = try LoopStore(pages: pages) { _ in }.incarnation() != 0
+        var (hasHistory, mark): (Bool, HistoryMark?) = (true, nil)
         do throws(StorageError) {
-            return try staging.finish(continuing: hasHistory ? pages : nil)
+            hasHistory = try LoopStore(pages: pages) { _ in }.incarnation() != 0
+            let reader = try pages.openReader()
+            defer { withExtendedLifetime(reader) {} }
+            try reader.connection.execute("BEGIN")
+            let found = Result { () throws(StorageError) in try HistoryMark(on: reader.connection) }
+            try reader.connection.execute("COMMIT")
+            mark = try found.get()
+        } catch {
+            // The snapshot may be the repair of those very pages; then only the pages' hashes are compared.
+        }
+        do throws(StorageError) {
+            return try staging.finish(continuing: hasHistory ? pages : nil) {
+                mark?.isContradicted(by: $0) ?? false
+            }
         } catch {
             if case .logDivergence = error { notify(.logFailed(error)) }
             throw error

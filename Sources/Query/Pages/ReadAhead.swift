@@ -4,7 +4,7 @@
 internal import Storage
 
 /// A page source with read-ahead; used by one thread at a time.
-final class ReadAhead {
+final class ReadAhead: ReadOnlyPages {
     /// The maximum number of pages in one fetch: 128 KiB, which fits into a socket's buffer.
     static let batchPagesMax = 32
     /// The maximum number of sequential scans that are tracked at once; a join has several.

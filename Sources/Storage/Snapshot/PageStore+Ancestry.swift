@@ -1,15 +1,16 @@
 // PageStore+Ancestry.swift: checks that a received snapshot descends from this store's committed state.
-// Belongs here: comparing page hashes. Never here: what a member does about a contradiction (Member/).
+// Belongs here: comparing pages, reading the snapshot. Never here: what a member does about a contradiction (Member/).
 // Source: Docs.docc/Pages.md, "Snapshots between members". A page that the sender last changed at or before the local
 // committed index is the same here, unless the two members have committed different entries.
 
 extension PageStore {
     /// Returns the committed index if a complete snapshot cannot have followed from the state at that index.
     ///
-    /// Nil proves nothing if the sender has since rewritten every page in which the two histories differed.
+    /// The pages show nothing if the sender has since rewritten all those in which the two histories differed.
+    /// - Parameter contradicts: looks for further evidence in the snapshot's tables.
     /// - Throws: `recovering` or `queueFull` if the committed state cannot be pinned.
     func contradictedIndex(
-        by snapshot: StoreState, _ staged: StagedPages
+        by snapshot: StoreState, _ staged: StagedPages, _ contradicts: (Connection) -> Bool
     ) throws(StorageError) -> UInt64? {
         let (slot, own) = try pinForCopy()
         defer { unpinCopy(slot) }
@@ -27,6 +28,48 @@ extension PageStore {
                 readers.leave(slot)
             }
         }
-        return sum == snapshot.databaseHash ? nil : own.index
+        guard sum == snapshot.databaseHash else { return own.index }
+        let pages = SnapshotPages(snapshot, staged) { (page, output) throws(StorageError) in
+            self.readers.enter(slot)
+            defer { self.readers.leave(slot) }
+            _ = try self.copyChecked(page, at: own.index, to: output)
+        }
+        return contradicts(try ReadOnlyVFS.connect(to: pages)) ? own.index : nil
+    }
+}
+
+/// A complete snapshot before its installation: the staged pages, and the local ones that it reuses.
+private final class SnapshotPages: ReadOnlyPages {
+    let byteCount: Int
+    private let staged: StagedPages
+    private let readLocal: (UInt32, UnsafeMutableRawPointer) throws(StorageError) -> Void
+    private let records = StagedRecords(capacity: 1)
+    private let buffer = UnsafeMutableRawPointer.allocate(
+        byteCount: PageLimits.pageBytes, alignment: 64)
+
+    init(
+        _ state: StoreState, _ staged: StagedPages,
+        readLocal: @escaping (UInt32, UnsafeMutableRawPointer) throws(StorageError) -> Void
+    ) {
+        byteCount = Int(state.pageCount) * PageLimits.pageBytes
+        (self.staged, self.readLocal) = (staged, readLocal)
+    }
+
+    deinit { buffer.deallocate() }
+
+    func copy(at offset: Int, to output: UnsafeMutableRawBufferPointer) -> Bool {
+        let page = UInt32(offset / PageLimits.pageBytes) + 1
+        do throws(StorageError) {
+            if staged.hash(of: page) == nil {
+                try readLocal(page, buffer)
+            } else if try staged.read(page, records, to: buffer) == nil {
+                return false
+            }
+        } catch {
+            return false
+        }
+        let start = buffer + offset % PageLimits.pageBytes
+        output.copyMemory(from: UnsafeRawBufferPointer(start: start, count: output.count))
+        return true
     }
 }

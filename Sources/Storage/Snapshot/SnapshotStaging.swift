@@ -274,7 +274,9 @@ public final class SnapshotStaging {
 
     /// Verifies the snapshot after the sender's last chunk, and marks it for installation at the next startup.
     ///
-    /// - Parameter store: a store whose committed entries the snapshot must include; nil to replace any history.
+    /// - Parameters:
+    ///   - store: a store whose committed entries the snapshot must include; nil to replace any history.
+    ///   - contradicts: reads the snapshot, and returns whether its tables contradict those of `store`.
     /// - Returns: the state of the database after installation.
     /// - Throws:
     ///   - `logDivergence` if the snapshot contradicts `store`. The snapshot is dropped.
@@ -283,7 +285,9 @@ public final class SnapshotStaging {
     ///   - `busy` if no attempt is active, or if the local file is now newer than the snapshot, which is then dropped.
     ///   - `disk` as in `save`, or if a file cannot be read. Also `disk` if the database has no space to grow, in which
     ///     case the snapshot is dropped.
-    public func finish(continuing store: PageStore? = nil) throws(StorageError) -> StoreState {
+    public func finish(
+        continuing store: PageStore? = nil, contradicts: (Connection) -> Bool = { _ in false }
+    ) throws(StorageError) -> StoreState {
         let state = try current()
         switch try verify(state) {
         case .complete: break
@@ -294,7 +298,7 @@ public final class SnapshotStaging {
             try startOver()
             throw .corrupt(file: folder, offset: 0, reason: "the snapshot is incomplete: \(reason)")
         }
-        if let index = try store?.contradictedIndex(by: state, pages) {
+        if let index = try store?.contradictedIndex(by: state, pages, contradicts) {
             try startOver()
             throw .logDivergence(index: index, member: 0)
         }

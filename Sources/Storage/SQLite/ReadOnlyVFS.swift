@@ -1,15 +1,29 @@
-// PageVFS.swift: a read-only SQLite VFS whose one file is a page source.
-// Belongs here: sqlite3_vfs and sqlite3_io_methods. Never here: fetching pages (ReadAhead.swift).
+// ReadOnlyVFS.swift: a read-only SQLite VFS whose one file is supplied page by page.
+// Belongs here: sqlite3_vfs and sqlite3_io_methods. Never here: where the pages come from.
 // Source: sqlite.org/c3ref/vfs.html and io_methods.html. The state never changes, so locks do nothing.
 
 internal import CSQLite
-internal import Storage
+
+/// One unchanging state of a database.
+package protocol ReadOnlyPages: AnyObject {
+    var byteCount: Int { get }
+
+    /// Copies bytes that lie within one page; returns false if that page cannot be read.
+    func copy(at offset: Int, to output: UnsafeMutableRawBufferPointer) -> Bool
+}
+
+/// Keeps the pages alive until SQLite closes the file.
+private final class RetainedPages {
+    let pages: any ReadOnlyPages
+
+    init(_ pages: any ReadOnlyPages) { self.pages = pages }
+}
 
 /// The per-file state, stored in memory that SQLite allocates.
 private struct OpenFile {
     var base: sqlite3_file
     /// Nil while the connection is being opened; the file is empty until then.
-    var pages: Unmanaged<ReadAhead>?
+    var pages: Unmanaged<RetainedPages>?
 
     static func of(_ file: UnsafeMutablePointer<sqlite3_file>?) -> UnsafeMutablePointer<OpenFile> {
         guard let file else { preconditionFailure("SQLite passed no file") }
@@ -17,7 +31,7 @@ private struct OpenFile {
     }
 
     func read(at offset: Int, to output: UnsafeMutableRawBufferPointer) -> Int32 {
-        guard let pages = pages?.takeUnretainedValue(), offset >= 0, offset < pages.byteCount,
+        guard let pages = pages?.takeUnretainedValue().pages, offset >= 0, offset < pages.byteCount,
             offset % PageLimits.pageBytes + output.count <= PageLimits.pageBytes
         else {
             output.initializeMemory(as: UInt8.self, repeating: 0)
@@ -28,16 +42,17 @@ private struct OpenFile {
     }
 }
 
-enum PageVFS {
-    private static let name = "martlet-query"
+package enum ReadOnlyVFS {
+    private static let name = "martlet-read-only"
 
-    /// Opens a connection that reads these pages; the Storage module must have configured SQLite first.
-    static func connect(to pages: ReadAhead) throws(StorageError) -> Connection {
+    /// Opens a connection that reads these pages.
+    package static func connect(to pages: any ReadOnlyPages) throws(StorageError) -> Connection {
+        SQLiteLibrary.configure()
         precondition(registration == SQLITE_OK, "registering the VFS: result \(registration)")
         let connection = try Connection(path: "db", vfs: name, readOnly: true)
         var file: UnsafeMutablePointer<sqlite3_file>?
         sqlite3_file_control(connection.handle, "main", SQLITE_FCNTL_FILE_POINTER, &file)
-        OpenFile.of(file).pointee.pages = .passRetained(pages)
+        OpenFile.of(file).pointee.pages = .passRetained(RetainedPages(pages))
         return connection
     }
 
@@ -106,7 +121,7 @@ enum PageVFS {
         }
         methods.xFileSize = { file, size in
             size?.pointee = Int64(
-                OpenFile.of(file).pointee.pages?.takeUnretainedValue().byteCount ?? 0)
+                OpenFile.of(file).pointee.pages?.takeUnretainedValue().pages.byteCount ?? 0)
             return SQLITE_OK
         }
         methods.xWrite = { _, _, _, _ in SQLITE_READONLY }

@@ -1,0 +1,39 @@
+// HistoryMark.swift: facts about a member's newest write that every later state of the same history repeats.
+// Belongs here: reading and comparing them. Never here: comparing pages (PageStore+Ancestry.swift).
+// Why: a majority that returns on older disks uses the same terms, indexes and revisions again, but at a later time.
+// The times of revisions are kept for a day after their compaction, so they outlast both the log and the keys.
+
+internal import Etcd
+internal import Storage
+
+struct HistoryMark {
+    private let revision: Int64
+    private let newestTime: TimeSpan?
+    /// A standby that copies its source again starts another history, in a new epoch.
+    private let standbyEpoch: UInt64
+    /// Whether the keys are a copy of another cluster's.
+    private let isCopy: Bool
+
+    init(on connection: Connection) throws(StorageError) {
+        revision = try KeyReader(connection: connection).currentRevision()
+        newestTime = try RevisionTimes(connection: connection).span(atOrBefore: revision)
+        let standby = try StandbyRecord(storedOn: connection)
+        standbyEpoch = standby.epoch
+        isCopy = standby.access != .readWrite
+    }
+
+    /// Whether a later state lacks this revision, or created it at another time; false if it cannot be read.
+    func isContradicted(by later: Connection) -> Bool {
+        do throws(StorageError) {
+            let other = try HistoryMark(on: later)
+            guard !isCopy, other.standbyEpoch == standbyEpoch else { return false }
+            guard other.revision >= revision else { return true }
+            guard let newestTime,
+                let second = try RevisionTimes(connection: later).second(of: newestTime.last)
+            else { return false }
+            return second != newestTime.second
+        } catch {
+            return false
+        }
+    }
+}
