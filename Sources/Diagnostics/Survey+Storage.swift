@@ -68,8 +68,11 @@ extension Survey {
             }
                 + (hasAlarm ? ["\"etcdctl alarm list\" names the member."] : []),
             fix:
-                "Check the disk, and see \"Corruption\" in Troubleshooting.md. "
-                + "\"etcdctl alarm disarm\" clears the alarm."
+                hasAlarm
+                ? "Check the disk, and see \"Corruption\" in Troubleshooting.md. \"etcdctl alarm disarm\" clears "
+                    + "the alarm."
+                : "Check the disk with \"dmesg\". If the log says \"cannot read a database page\", see \"Disk "
+                    + "errors\" in Troubleshooting.md; otherwise see \"Corruption\" there."
         )
     }
 

@@ -91,6 +91,10 @@ package final class Recovery {
                 "  the last \(uncommittedEntries) entries were not known to be committed; they are kept, because "
                     + "they may have been acknowledged to clients")
         }
+        if let warning = store.divergenceWarning {
+            lines.append("  may be lost: all writes that only the other members have. \(warning)")
+            return lines.joined(separator: "\n")
+        }
         lines.append(
             """
               may be lost: writes that other members acknowledged after index \(state.index) of term \(state.term).

@@ -11,6 +11,16 @@ package final class StoppedStore {
     let identity: StoredIdentity
     package let opened: OpenedStore
 
+    /// Replaces the advice to prefer the highest term and index, which compare only logs of one history.
+    package var divergenceWarning: String? {
+        guard case .success(true) = Result(catching: { try directory.hasDiverged() }) else {
+            return nil
+        }
+        return
+            "This member and its peers have committed different writes, so a higher term or index does not mean "
+            + "newer data. See \"Disk images\" in Troubleshooting.md."
+    }
+
     /// Whether a directory has a store, even one on a volume that is not mounted.
     package static func exists(in directory: String) throws(CommandError) -> Bool {
         let layout = try DataLayout(directory)

@@ -189,6 +189,9 @@ enum ExportCommand {
             try MemberTable(connection: connection).all().count
         }
         guard count > 1 else { return }
+        if let warning = store.divergenceWarning {
+            return Console.warn("martlet: \(path) is one of \(count) members. \(warning)")
+        }
         let state = store.opened.pages.committedState
         Console.warn(
             """

@@ -39,9 +39,10 @@ extension DataDirectory {
         """
         this member and its peers have committed different writes, probably because a majority was started on older \
         disks or VM snapshots. This member keeps its data, which may be the only copy of those writes, and serves no \
-        requests. "martlet export \(root.shellWord) --output FILE" saves its keys. To keep the peers' data, then move \
-        \(root) away and start with --initial-cluster-state=existing. To keep this member's data, stop all other \
-        members and run "martlet recover --data-dir=\(root.shellWord)". See "Disk images" in Troubleshooting.md
+        requests. "martlet export \(root.shellWord) --output FILE" saves its keys. Then choose whose data to keep. If \
+        that is the peers' and they have a leader, move \(root) away and start with --initial-cluster-state=existing. \
+        Otherwise stop all members, and run "martlet recover" on the one whose data you keep, here with \
+        --data-dir=\(root.shellWord). See "Disk images" in Troubleshooting.md
         """
     }
 }
