@@ -237,14 +237,6 @@ package struct LinkReport: FieldMessage {
     }
 }
 
-extension ConnectionFailure {
-    /// Nil without a text. Older releases name no fault, and newer ones may name one that is unknown here.
-    init?(reported text: String, faultName: String) {
-        guard !text.isEmpty else { return nil }
-        self.init(ConnectionFault(rawValue: faultName) ?? .other, text)
-    }
-}
-
 package struct CertificateReport: FieldMessage {
     /// "server", "peer", "peer-client", "client-ca" or "peer-ca".
     package var use = ""

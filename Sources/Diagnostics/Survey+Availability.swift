@@ -127,9 +127,9 @@ extension Survey {
         // If peers are connected to the member, it is running but unresponsive, whatever its client port does.
         let unresponsive: ConnectionFault? =
             links.contains(where: \.link.isConnected) ? .timedOut : nil
-        // Peers on an older release name no fault, and this command's own attempt then says more.
-        let known = faults.filter { $0 != .other } + [client].compactMap { $0 } + faults
-        let fault = faults.first(where: \.isListening) ?? unresponsive ?? known.first ?? .timedOut
+        let fault =
+            faults.first(where: \.isListening) ?? unresponsive ?? faults.first ?? client
+            ?? .timedOut
         return (
             member.row.clientURLs.isEmpty && !fault.isListening ? "never started" : fault.label,
             fault, evidence

@@ -70,6 +70,25 @@ import Testing
         #expect(finding.summary == "n3 is down or unreachable: connection refused.")
     }
 
+    @Test func failuresFromAnOlderReleaseAreDecoded() {
+        let url = "https://certificate.keycloak.test:2380"
+        let cases: [(String, ConnectionFault)] = [
+            ("cannot connect to \(url): Connection refused", .refused),
+            (
+                "cannot connect to \(url): connection timed out: is the host up and the port open?",
+                .timedOut
+            ),
+            (
+                "connection to \(url) failed: TLS handshake: certificate verify failed",
+                .untrustedCertificate
+            ),
+            ("\(url) refused (wrongCluster): cluster ID mismatch", .rejected),
+        ]
+        for (text, fault) in cases {
+            #expect(ConnectionFailure(reported: text, faultName: "")?.fault == fault)
+        }
+    }
+
     @Test func adviceNamesWhatRanTheMember() throws {
         func fix(_ supervisor: Supervisor?) throws -> String {
             try outage {
