@@ -26,8 +26,8 @@ enum EmptyStoreGuard {
         else { return nil }
         let advice =
             evidence == data
-            ? "To serve etcd's data, install martlet-etcd."
-            : "This host's member is etcd.service: run \"systemctl start etcd\"."
+            ? "If that has etcd's data, install martlet-etcd to serve it."
+            : "If this host's member is etcd.service, run \"systemctl start etcd\"."
         return
             "martlet.service refuses to start an empty store in \(configuration.dataDirectory), because this host has "
             + "\(evidence). \(advice) For a separate, empty store, set \(overrideVariable)=true in /etc/default/martlet"

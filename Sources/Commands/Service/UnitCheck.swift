@@ -59,7 +59,7 @@ struct UnitCheck: Sendable {
 
     /// Describes edits that systemd has not loaded; a restart would ignore them, and a reboot would apply them.
     var pendingEdit: String? {
-        guard unit["NeedDaemonReload"] == "yes" || hasUnloadedFile else { return nil }
+        guard unit.needsReload || hasUnloadedFile else { return nil }
         return
             "systemd has not loaded the current files of \(unit.name): run \"systemctl daemon-reload\""
     }

@@ -10,6 +10,8 @@ struct UnitProperties: Sendable {
     let name: String
     /// What `systemctl is-enabled` prints; unlike the property UnitFileState, that is never cached.
     let enablement: String
+    /// Whether systemd has noticed that the files of this unit changed.
+    let needsReload: Bool
     /// A property has several values if systemd prints it on several lines.
     private let values: [String: [String]]
 
@@ -23,10 +25,14 @@ struct UnitProperties: Sendable {
         guard let text = Systemctl.output(["show", "--property=\(Self.queried)", "--", name])
         else { return nil }
         let pairs = text.split(separator: "\n").map { String($0).splitOnce(at: "=") }
-        values = Dictionary(pairs.map { ($0.0, [$0.1 ?? ""]) }) { $0 + $1 }
+        let values = Dictionary(pairs.map { ($0.0, [$0.1 ?? ""]) }) { $0 + $1 }
         guard values["LoadState"] != nil else { return nil }
-        self.name = name
+        (self.name, self.values) = (name, values)
         enablement = String((Systemctl.output(["is-enabled", "--", name]) ?? "").trimmed)
+        // Newer versions of systemd say yes for all units once any unit was enabled without a reload, as snapd does.
+        // init.scope has no files, so its value tells that case apart.
+        let query = ["show", "--value", "--property=NeedDaemonReload", "init.scope"]
+        needsReload = values["NeedDaemonReload"] == ["yes"] && Systemctl.output(query) != "yes\n"
     }
 
     subscript(property: String) -> String { values[property]?.last ?? "" }
