@@ -13,7 +13,7 @@ extension PeerNetwork {
     /// Tells an unresponsive member that this one no longer leads, so that it need not wait for its detection timeout.
     ///
     /// The notice is an unsolicited report, which older releases ignore. In an asymmetric partition it would wait
-    /// behind unacknowledged entries, so it is also sent on the connection that the member dialed, where little is sent.
+    /// behind unacknowledged entries, so it also goes on the almost idle connection that the member dialed.
     func announceStepDown(to member: MemberID) {
         var notice = MemberReport(id: identity.memberID)
         notice.term = inbox.status.term.rawValue
@@ -32,6 +32,8 @@ extension PeerNetwork {
     }
 
     /// Probes the connections to a member, and replaces those that stay idle; a firewall may have forgotten them.
+    ///
+    /// Only the log channel has probes, so the response to this empty one stands for the forward connection too.
     func verifyLinks(to member: MemberID) {
         for link in links where link.member == member {
             _ = link.log.send([(PeerFrame.echo.rawValue, [])])

@@ -430,6 +430,7 @@ extension PeerNetwork: PeerHandler {
             guard let index = links.firstIndex(where: { $0.member == connection.peer }) else {
                 break
             }
+            if bytes.isEmpty { links[index].forward.keepConnection() }
             guard let lead = links[index].probe.handleResponse(bytes) else { break }
             clocks.note(leadMilliseconds: lead / 1_000_000, of: connection.peer)
         case (.log, .reportRequest): try handleReport(.reportRequest, bytes, connection)

@@ -140,6 +140,9 @@ public final class PeerLink: Sendable {
         dial(after: settings.limits.replacementDelayNanoseconds)
     }
 
+    /// Withdraws `replaceIfIdle`, because the path to the member is known to work; call this only on the link's loop.
+    package func keepConnection() { state.value.suspectAtReadCount = nil }
+
     private func onLoop(_ body: @escaping @Sendable () -> Void) {
         if loop.inEventLoop { body() } else { loop.execute(body) }
     }
