@@ -115,6 +115,12 @@ enum CheckCommand {
         guard isRoot || service?.isServiceUser != false else {
             return warnings.append("permissions were not checked: run this command as root")
         }
+        var data = stat()
+        if isRoot, service == nil, stat(configuration.dataDirectory, &data) == 0, data.st_uid != 0 {
+            warnings.append(
+                "permissions were checked for root, but the data directory belongs to user \(data.st_uid): if the "
+                    + "member runs as that user, run this command as that user too")
+        }
         errors += start.logErrors + start.listenerErrors + [start.storageError].compactMap { $0 }
         for directory in start.unwritableDirectories {
             let text = "cannot create or write \(directory)"

@@ -24,7 +24,7 @@ extension Survey {
     var loggedErrors: [Finding] {
         members.compactMap { member in
             guard let report = member.report, !report.recentError.isEmpty,
-                !report.has(.backupFailing), !report.has(.uploadFailing)
+                !membersWithFailingBackups.contains(where: { $0.row.id == report.id })
             else { return nil }
             return Finding(
                 .loggedError, .risk, "\(member.name) logged an error in the last minute.",

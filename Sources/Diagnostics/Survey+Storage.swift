@@ -147,10 +147,26 @@ extension Survey {
         )
     }
 
+    /// The members whose last backup or upload failed, except former leaders that no longer make backups.
+    ///
+    /// Without a leader, any member may be uploading the backup that it has.
+    var membersWithFailingBackups: [Member] {
+        members.filter { member in
+            guard let report = member.report,
+                report.has(.backupFailing) || report.has(.uploadFailing)
+            else { return false }
+            return report.has(.backsUpAsFollower) || leader == nil || leader?.row.id == report.id
+        }
+    }
+
+    private func backupRepair(on makers: [Member]) -> String {
+        "Look for the cause in \(logs(of: makers, options: "-p err")). Check that "
+            + "--martlet-backup-dir is writable and has space, and the settings of the bucket."
+    }
+
     private var backups: Finding? {
         let known = reporting.filter { !$0.report.has(.partial) }
-        // Require reports from all members, since a missing one may have made the last backup.
-        guard let report = leader?.report, known.count == members.count else { return nil }
+        guard let report = self.leader?.report ?? self.newest else { return nil }
         let failures =
             known.filter { $0.report.has(.backupFailing) }.map {
                 "The last backup of \($0.name) failed."
@@ -158,24 +174,19 @@ extension Survey {
             + known.filter { $0.report.has(.uploadFailing) }.map {
                 "The last upload of \($0.name) failed."
             }
-        let failing = members.filter {
-            $0.report?.has(.backupFailing) == true || $0.report?.has(.uploadFailing) == true
-        }
-        let makers = failing.isEmpty ? members.filter { $0.row.id == report.id } : failing
-        let repair =
-            "Look for the cause in \(logs(of: makers, options: "-p err")). Check that "
-            + "--martlet-backup-dir is writable and has space, and the settings of the bucket."
         let last = known.map(\.report.lastBackup).max() ?? 0
         let age = last > 0 ? report.age(of: last) : Double(report.uptimeSeconds)
         let newest =
             last > 0
             ? "The newest backup is \(Units.duration(seconds: age)) old." : "No backup is known."
-        // Ignore a former leader that no longer makes backups, because its last failure stays in its report.
-        let active = [report] + known.map(\.report).filter { $0.has(.backsUpAsFollower) }
-        if active.contains(where: { $0.has(.backupFailing) || $0.has(.uploadFailing) }) {
+        guard membersWithFailingBackups.isEmpty else {
             return Finding(
                 .noBackups, .risk, "Backups are failing.", evidence: failures + [newest],
-                fix: repair)
+                fix: backupRepair(on: membersWithFailingBackups))
+        }
+        // Require reports from all members, since a missing one may have made the last backup.
+        guard let leader = self.leader, leader.report != nil, known.count == members.count else {
+            return nil
         }
         guard let interval = known.map(\.report.backupIntervalSeconds).filter({ $0 > 0 }).max()
         else {
@@ -196,6 +207,6 @@ extension Survey {
                 newest, "One is due every \(Units.duration(seconds: Double(interval))).",
             ],
             fix: report.backupIntervalSeconds == 0
-                ? "Set --martlet-backup-dir on the leader too." : repair)
+                ? "Set --martlet-backup-dir on the leader too." : backupRepair(on: [leader]))
     }
 }

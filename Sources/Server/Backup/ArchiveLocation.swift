@@ -22,7 +22,8 @@ package enum ArchiveLocation {
         }
         throw .refused(
             "\(text) has no archive with a complete base. If the members have --martlet-backup-continuous, the "
-                + "leader's log says why. To use a scheduled backup, name its file")
+                + "leader's log says why. To use a scheduled backup, name its file, after you download it from a bucket"
+        )
     }
 
     private static func scheduledBackups(in store: any ArchiveStore) -> [ScheduledBackup] {

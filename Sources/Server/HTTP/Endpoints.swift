@@ -227,7 +227,7 @@ final class Endpoints: HTTPHandler {
         if !isLocal, router.context.status.leader == nil { return report("RAFT NO LEADER") }
         // The alarm is missing if raising it needs a corrupt page. A liveness probe must not interrupt a repair.
         if !isLocal, router.context.status.hasLocalCorruption, !excluded.contains("CORRUPT") {
-            return report("the database is corrupt")
+            return report("the database is corrupt or unreadable")
         }
         router.probeRead(linearizable: !isLocal) { error in
             report(error.map { "RANGE ERROR:\($0)" })
