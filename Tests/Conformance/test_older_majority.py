@@ -131,9 +131,23 @@ def test_entries_of_a_higher_term_do_not_replace_it(reverted: Cluster, tmp_path:
     check_stops_and_keeps(reverted.members[2].start(wait=False), tmp_path)
 
 
-def test_a_snapshot_does_not_replace_it(reverted: Cluster, tmp_path: Path) -> None:
+def step_clocks(cluster: Cluster, members: list[Member], folder: Path) -> None:
+    """Sets their clocks ahead, as on VMs that resume. The next revisions then get no time."""
+    library, source = folder / "wrong_clock.so", Path(__file__).with_name("wrong_clock.c")
+    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library, source], check=True)
+    for member in members:
+        member.stop()
+        member.environment = {"LD_PRELOAD": str(library), "WRONG_CLOCK": str(folder / "shift")}
+    start_all(cluster, members)
+    (folder / "shift").write_text("600")
+
+
+@pytest.mark.parametrize("clocks", ["steady", "stepped"])
+def test_a_snapshot_does_not_replace_it(reverted: Cluster, tmp_path: Path, clocks: str) -> None:
     *older, newer = reverted.members
     time.sleep(1)  # Revisions have their times in whole seconds.
+    if clocks == "stepped":
+        step_clocks(reverted, older, tmp_path)
     write_others(reverted, 2 * len(LOST))
     segments = [min((member.data_dir / "log").glob("*.wal")) for member in older]
     for number in range(SEGMENT_MEBIBYTES + 2):

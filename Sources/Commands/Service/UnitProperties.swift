@@ -32,7 +32,24 @@ struct UnitProperties: Sendable {
         // Newer versions of systemd say yes for all units once any unit was enabled without a reload, as snapd does.
         // init.scope has no files, so its value tells that case apart.
         let query = ["show", "--value", "--property=NeedDaemonReload", "init.scope"]
-        needsReload = values["NeedDaemonReload"] == ["yes"] && Systemctl.output(query) != "yes\n"
+        let files = ["FragmentPath", "DropInPaths"].flatMap {
+            EnvironmentFile.words(of: values[$0]?.last ?? "")
+        }
+        needsReload =
+            values["NeedDaemonReload"] == ["yes"]
+            && (Systemctl.output(query) != "yes\n"
+                || files.contains(where: Self.hasChangedSinceLoad))
+    }
+
+    /// Whether a file was changed or removed after systemd last loaded units, which it records as this marker's time.
+    private static func hasChangedSinceLoad(_ path: String) -> Bool {
+        var (file, marker) = (stat(), stat())
+        guard stat(path, &file) == 0, stat("/run/systemd/systemd-units-load", &marker) == 0 else {
+            return true
+        }
+        return (file.st_mtim.tv_sec, file.st_mtim.tv_nsec) > (
+            marker.st_mtim.tv_sec, marker.st_mtim.tv_nsec
+        )
     }
 
     subscript(property: String) -> String { values[property]?.last ?? "" }

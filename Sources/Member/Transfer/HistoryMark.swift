@@ -28,10 +28,14 @@ struct HistoryMark {
             let other = try HistoryMark(on: later)
             guard !isCopy, other.standbyEpoch == standbyEpoch else { return false }
             guard other.revision >= revision else { return true }
-            guard let newestTime,
-                let second = try RevisionTimes(connection: later).second(of: newestTime.last)
-            else { return false }
-            return second != newestTime.second
+            let times = try RevisionTimes(connection: later)
+            // Times are trimmed oldest first, so without an earlier one this one may have been trimmed.
+            guard let newestTime, let span = try times.span(atOrBefore: newestTime.last) else {
+                return false
+            }
+            if span.last >= newestTime.last { return span.second != newestTime.second }
+            // A recorded time is dropped only after the clock has jumped back behind it.
+            return try times.jumps().allSatisfy { $0.to > newestTime.second }
         } catch {
             return false
         }

@@ -102,9 +102,9 @@ package final class SnapshotFetch {
         #if SIMULATION
             if PeerBug.otherHistoryOverwritten.isPlanted { return try staging.finish() }
         #endif
-        var (hasHistory, mark): (Bool, HistoryMark?) = (true, nil)
+        let hasHistory = try LoopStore(pages: pages) { _ in }.incarnation() != 0
+        var mark: HistoryMark?
         do throws(StorageError) {
-            hasHistory = try LoopStore(pages: pages) { _ in }.incarnation() != 0
             let reader = try pages.openReader()
             defer { withExtendedLifetime(reader) {} }
             try reader.connection.execute("BEGIN")

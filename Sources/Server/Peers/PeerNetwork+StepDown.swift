@@ -33,10 +33,11 @@ extension PeerNetwork {
 
     /// Probes the connections to a member, and replaces those that stay idle; a firewall may have forgotten them.
     ///
-    /// Only the log channel has probes, so the response to this empty one stands for the forward connection too.
+    /// Only the log channel has probes, so the response to this empty one stands for the forward connection too. If
+    /// that is suspect already, the log connection may be a new one that proves nothing, so the probe has a byte.
     func verifyLinks(to member: MemberID) {
         for link in links where link.member == member {
-            _ = link.log.send([(PeerFrame.echo.rawValue, [])])
+            _ = link.log.send([(PeerFrame.echo.rawValue, link.forward.isSuspect ? [0] : [])])
             link.log.replaceIfIdle()
             link.forward.replaceIfIdle()
         }

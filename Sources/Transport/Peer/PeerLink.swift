@@ -149,7 +149,8 @@ public final class PeerLink: Sendable {
 
     // MARK: On the loop
 
-    private var isSuspect: Bool {
+    /// Whether the connection is open, and has been idle since `replaceIfIdle`; read this only on the link's loop.
+    package var isSuspect: Bool {
         connection.map { $0.readCount == state.value.suspectAtReadCount } ?? false
     }
 
