@@ -18,6 +18,7 @@ import Testing
         return members.map { member in
             var report = MemberReport(id: member.id, clusterID: 7)
             (report.members, report.term, report.leader) = (members, 2, 1)
+            report.restart = .empty
             change(&report)
             return report
         }
