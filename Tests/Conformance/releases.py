@@ -23,6 +23,11 @@ def reads_version_2(release: Path) -> bool:
     return "usage: martlet format" in result.stdout
 
 
+def has_restart_checks(release: Path) -> bool:
+    result = subprocess.run([release, "status", "--help"], capture_output=True, text=True, check=False)
+    return "--can-stop" in result.stdout
+
+
 def skip_if_reads_version_2(release: Path) -> None:
     if reads_version_2(release):
         pytest.skip("the older release reads storage format 2 and layout 2")

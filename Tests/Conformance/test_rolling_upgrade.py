@@ -17,7 +17,7 @@ from failovers import FAULTS, Failovers
 from history import Load
 from layout import served, write
 from migration import martlet
-from releases import older_release, reads_version_2, skip_if_reads_version_2
+from releases import has_restart_checks, older_release, reads_version_2, skip_if_reads_version_2
 from server import Server, binary
 from test_takeover import cluster_of_etcd
 
@@ -51,7 +51,7 @@ def test_nothing_is_lost(old, has_wal_dir):
                     load.warm_up()
                     is_mixed = any(each.executable == old for each in cluster.members)
                     martlet("status", f"--can-stop={member.name}", "--wait=40s", f"--endpoints={cluster.endpoints}",
-                            status=4 if is_mixed else 0)
+                            status=4 if is_mixed and not has_restart_checks(old) else 0)
                     member.stop()
                     if release == old and not reads_version_2(old):
                         martlet("downgrade", f"--data-dir={member.data_dir}")
@@ -141,8 +141,10 @@ def test_an_archive_is_continued_by_both_releases_and_restores_at_every_point(ol
             member.start(wait=False)
         for member in cluster.members:
             write_on(member)
-        with restored(tmp_path, f"--to={points[-1][1]}") as client:
-            assert contents(client) == {b"/a": points[-1][2]}
+        # With an archive of 04157a33, a time after its last change is refused.
+        _, time, value = points[-2 if has_restart_checks(old) else -1]
+        with restored(tmp_path, f"--to={time}") as client:
+            assert contents(client) == {b"/a": value}
         for member in cluster.members:
             member.executable = binary()
             member.restart()
