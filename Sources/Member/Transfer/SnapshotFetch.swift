@@ -102,15 +102,15 @@ package final class SnapshotFetch {
         #if SIMULATION
             if PeerBug.otherHistoryOverwritten.isPlanted { return try staging.finish() }
         #endif
-        let hasHistory = try LoopStore(pages: pages) { _ in }.incarnation() != 0
+        let store = LoopStore(pages: pages) { _ in }
+        let hasHistory = try store.incarnation() != 0
         var mark: HistoryMark?
         do throws(StorageError) {
-            let reader = try pages.openReader()
-            defer { withExtendedLifetime(reader) {} }
-            try reader.connection.execute("BEGIN")
-            let found = Result { () throws(StorageError) in try HistoryMark(on: reader.connection) }
-            try reader.connection.execute("COMMIT")
-            mark = try found.get()
+            if hasHistory {
+                mark = try store.read { (reader, _) throws(StorageError) in
+                    try HistoryMark(on: reader.connection)
+                }
+            }
         } catch {
             // The snapshot may be the repair of those very pages; then only the pages' hashes are compared.
         }
