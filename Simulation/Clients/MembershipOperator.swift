@@ -265,7 +265,7 @@ final class MembershipOperator {
         }
         let index = process.store.pages.committedState.index
         guard index > known.index else { return }
-        let number = process.replica.publishedMembers.declared.count
+        let number = process.replica.members.published.declared.count
         let numbers = ([known.desiredCount, number] + recentCounts).filter { $0 > 0 }
         for row in known.rows {
             // A member that lost its disk is replaced at the same URL.

@@ -61,7 +61,7 @@ extension ServerTrial {
                 let process = world.nodes[machine].process
             else { return }
             let tick = Double(process.settings.tickMilliseconds * 1000)
-            process.replica.node.noteRoundTrip(
+            process.replica.raft.noteRoundTrip(
                 to: world.nodes[other].identity.member,
                 ticks: microseconds.map { Double($0) / tick })
         }

@@ -9,7 +9,7 @@ import Storage
 extension MemberProcess {
     /// Fails the run if the member distrusts good data, and records a divergence as the server does.
     func checkVerdictOnData() {
-        if replica.repair.isProven, !node.disk.mayHaveWrongBytes {
+        if replica.integrity.repair.isProven, !node.disk.mayHaveWrongBytes {
             world.fail("read error", "\(node.name) takes a page that it could not read for corrupt")
         }
         guard let failure = replica.failure, case .logDivergence = failure else { return }

@@ -62,10 +62,10 @@ extension Invariants {
             return "\(bytes) bytes of pending requests"
         }
         if count > countMax { return "\(count) pending requests" }
-        if replica.forwards.count > forwardedMax {
-            return "\(replica.forwards.count) forwarded requests"
+        if replica.forwarder.table.count > forwardedMax {
+            return "\(replica.forwarder.table.count) forwarded requests"
         }
-        let postponed = replica.role.leadership?.postponed.count ?? 0
+        let postponed = replica.leadership?.postponed.count ?? 0
         if postponed > ReplicaLimits.postponedRequestsMax {
             return "\(postponed) pending membership changes"
         }

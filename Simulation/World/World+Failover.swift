@@ -66,7 +66,8 @@ extension World {
             let follower = process.replica.node
             // A sync that started while the disk was slow would delay votes.
             return follower.leader == raft.id && follower.last == raft.last && !process.isFlushing
-                && process.replica.saves.isEmpty && network.link(leader.machine, other, .log).isUp
+                && process.replica.saver.saves.isEmpty
+                && network.link(leader.machine, other, .log).isUp
         }
         return areReady ? leader : nil
     }

@@ -1,6 +1,6 @@
 // Receipt.swift: which forwarded requests a log entry holds, with their responses.
 // Belongs here: the values and their bytes. Never here: how long they are kept (ReceiptTable.swift), what a follower
-// concludes from them (Replica+Receipts.swift).
+// concludes from them (Forwarder.swift).
 // Source: Replication.md, "Exactly-once forwarding".
 //
 //   entry's receipts: 1 term  2 index  3 list    list: 1 receipt*

@@ -1,5 +1,5 @@
 // Replica+Fence.swift: resolves forwarded requests whose connection broke while the leader stayed the same.
-// Belongs here: both sides of a fence. Never here: leader changes (Replica+Receipts.swift).
+// Belongs here: the effects of a fence. Never here: sending one, leader changes (Forwarder.swift).
 // Source: Replication.md, "Exactly-once forwarding".
 //
 // A follower normally learns the outcome of a forwarded request once it applies an entry of a later term. If the leader
@@ -12,27 +12,34 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Called with each heartbeat's term; queues a fence if that term is current and requests sent in it were lost.
-    func fenceIfNeeded(in term: Term) {
-        let end = now.advanced(milliseconds: lateResponseMilliseconds)
-        guard term == node.term, forwards.beginFence(in: term, now: now, until: end) else { return }
-        var fence = ReplicaRequest(origin: .nobody, body: .txn(.empty), byteCount: 0)
-        (fence.isFence, fence.expires) = (true, end)
-        backlog.append(fence)
-    }
-
     /// Resends the requests that a fence has proved to have had no effect.
     func resendFenced() {
         // If corruption stopped this member while it applied entries, it may have published some without reading their
         // receipts. An executed request would then look lost, and be resent.
-        guard !repair.isStalled else { return }
-        forwards.takeFenced(applied: status.applied).forEach(requeue)
+        guard !integrity.repair.isStalled else { return }
+        forwarder.takeFenced().forEach(requeue)
+    }
+
+    /// Whether this leader may execute a request.
+    ///
+    /// False if the request was forwarded in another term, or before a fence.
+    /// Its sender may resend such a request, which could then be executed twice.
+    func mayExecute(_ request: ReplicaRequest) -> Bool {
+        #if SIMULATION
+            if settings.isFirstRelease || ServerBug.otherTermExecuted.isPlanted { return true }
+        #endif
+        guard case .member(let member, let sequence) = request.origin, request.sent.term != .zero
+        else {
+            return true
+        }
+        return request.sent.term == node.term
+            && leadership?.fences.isFenced(sequence, of: member) == false
     }
 
     /// Executes a fence on the leader; the response is sent once all earlier entries are committed.
     func run(fence: ReplicaRequest) -> ProposedBatch.Response {
         if case .member(let member, let sequence) = fence.origin {
-            role.leadership?.fences.add(sequence, of: member)
+            leadership?.fences.add(sequence, of: member)
         }
         return ProposedBatch.Response(to: fence.origin, .message([]))
     }

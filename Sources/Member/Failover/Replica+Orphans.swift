@@ -10,13 +10,6 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Keeps a local client's request until its response is sent, to retry it if this leader is deposed first.
-    ///
-    /// A sole voter (`leadsAsSoleVoter`) cannot be deposed, so it keeps nothing.
-    func keepForRetry(_ request: ReplicaRequest) {
-        if !status.leadsAsSoleVoter { pipeline.keepForRetry(request) }
-    }
-
     /// Responds to the orphaned batches among newly published entries, and retries those that can no longer commit.
     func settleOrphans(by published: Range<LogIndex>) {
         guard pipeline.hasOrphans else { return }
@@ -40,8 +33,8 @@ extension Replica {
 
     /// Requeues a request that had no effect, so that the current leader gets it; rejects it if it was not kept.
     func retry(_ origin: RequestOrigin) {
-        guard let request = pipeline.takeForRetry(origin) else {
-            return failOrReturn(origin, .leaderChanged)
+        guard let request = responder.takeForRetry(origin) else {
+            return responder.failOrReturn(origin, .leaderChanged)
         }
         requeue(request)
     }

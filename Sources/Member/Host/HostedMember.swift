@@ -66,7 +66,9 @@ package final class HostedMember: @unchecked Sendable {
         replica.enqueue(requests, now: now)
         replica.turn(now: now)
         host.send(after: requests)
-        if replica.takeCheckpointRequest(), checkpoints.needsWakeup { host.resumeCheckpoints() }
+        if replica.resources.takeCheckpointRequest(), checkpoints.needsWakeup {
+            host.resumeCheckpoints()
+        }
         requests.removeAll(keepingCapacity: true)
         notifications.removeAll(keepingCapacity: true)
         let end = host.now

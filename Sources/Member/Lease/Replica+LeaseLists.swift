@@ -7,7 +7,7 @@ internal import Etcd
 extension Replica {
     func queueLeaseList(_ request: ReplicaRequest) {
         if !leaseLists.admit(request, deadline: requestDeadline) {
-            fail(request.origin, .tooManyRequests)
+            responder.fail(request.origin, .tooManyRequests)
         }
     }
 
@@ -17,9 +17,11 @@ extension Replica {
         guard let tip else { return leaseLists.takeAll().forEach(queue) }
         var heldBytes = pipeline.responseBytes + reads.responseBytes
         let deadline = output.turnMilliseconds.total + ReplicaLimits.leaseListMillisecondsMax
-        while heldBytes < capacity.budget.heldResponseBytes, let request = leaseLists.popFirst() {
+        while heldBytes < resources.capacity.budget.heldResponseBytes,
+            let request = leaseLists.popFirst()
+        {
             guard request.expires > now else {
-                drop(request)
+                responder.drop(request)
                 continue
             }
             heldBytes += respondToLeaseQuery(request, on: tip.executor)

@@ -1,5 +1,5 @@
 // DelayedResponses.swift: responses to forwarded writes that the follower has most likely taken from a receipt.
-// Belongs here: when they are sent after all. Never here: which responses wait (Replica+QuorumFirst.swift).
+// Belongs here: when they are sent after all. Never here: which responses wait (QuorumSender.swift).
 // Source: Replication.md, "Isolated requests".
 
 internal import Raft

@@ -1,5 +1,5 @@
 // QuorumFirst.swift: chooses the followers that get an isolated request's messages first, and holds the others'.
-// Belongs here: the choice, and its timeout. Never here: which requests qualify (Replica+QuorumFirst.swift).
+// Belongs here: the choice, and its timeout. Never here: which requests qualify (QuorumSender.swift).
 // Source: Replication.md, "Isolated requests".
 
 internal import Raft

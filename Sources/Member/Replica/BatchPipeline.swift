@@ -68,15 +68,12 @@ struct ProposedBatch {
 /// Invariants:
 /// - The batches in flight are of the current term and in log order. An orphan never becomes in flight again.
 /// - A response is handed out once, with its batch: at the commit (oldest first), as an orphan, or on a fatal error.
-/// - A request leaves `retryableCalls` when it is responded to or retried, so each attempt is retried at most once.
 /// - `takeWholeBatches` never returns a range that ends inside a batch that is split over several log entries.
 struct BatchPipeline {
     /// The batches of the current leadership term, oldest first.
     private var batches: [ProposedBatch] = []
     /// The batches of earlier leadership terms, oldest first; the committed log will determine their outcome.
     private var orphans: [ProposedBatch] = []
-    /// Local clients' executed requests that await a response, kept for a retry; its order is not deterministic.
-    private(set) var retryableCalls: [CallTicket: ReplicaRequest] = [:]
     /// The first committed entry of a batch whose last part is not committed yet.
     private var firstHeldPart: LogIndex?
     /// The corrupt cached pages that have caused a batch to be repeated since the last successful batch.
@@ -197,23 +194,6 @@ struct BatchPipeline {
     }
 
     // MARK: after losing leadership
-
-    /// Keeps a local client's request for `takeForRetry`; a forwarded request is retried by the member that sent it.
-    mutating func keepForRetry(_ request: ReplicaRequest) {
-        if case .call(let ticket) = request.origin { retryableCalls[ticket] = request }
-    }
-
-    mutating func noteResponded(to ticket: CallTicket) {
-        if !retryableCalls.isEmpty { retryableCalls[ticket] = nil }
-    }
-
-    mutating func takeForRetry(_ origin: RequestOrigin) -> ReplicaRequest? {
-        if case .call(let ticket) = origin {
-            retryableCalls.removeValue(forKey: ticket)
-        } else {
-            nil
-        }
-    }
 
     /// Turns all batches in flight into orphans when this member stops leading.
     mutating func orphanAll() {

@@ -1,5 +1,5 @@
 // PendingSaves.swift: log writes that are not yet durable, and the messages that wait for them.
-// Belongs here: their order, and detecting a slow local disk. Never here: writing (Replica+Effects.swift).
+// Belongs here: their order, and detecting a slow local disk. Never here: writing (LogSaver.swift).
 // Source: Architecture.md, "Invariants", 2: a vote, a term or an acknowledgement leaves only after it is on disk.
 
 internal import Raft

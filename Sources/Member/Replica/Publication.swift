@@ -1,5 +1,5 @@
 // Publication.swift: the published revision, and which event loops subscribe to watch events.
-// Belongs here: that state. Never here: publishing (Replica+Apply.swift), watches (WatchHub.swift).
+// Belongs here: that state. Never here: publishing (Publisher.swift), watches (WatchHub.swift).
 // Source: Architecture.md, "Invariants", 4: events are complete, and each is sent once.
 
 struct Publication {

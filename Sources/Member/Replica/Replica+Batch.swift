@@ -9,9 +9,6 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// The payloads of a batch's log entries, and their total size.
-    private typealias EncodedBatch = (payloads: [[UInt8]], byteCount: Int)
-
     /// Whether the limit on uncommitted batches allows another batch.
     var canStartBatch: Bool {
         pipeline.canStartBatch(isSoleVoter: status.leadsAsSoleVoter, now: now)
@@ -19,23 +16,17 @@ extension Replica {
 
     /// Whether the next batch must wait for checkpoints to catch up, or for a reader to release the pages that it pins.
     var isThrottled: Bool {
-        let isBlockedByReader = pageMemory.isBlockedByReader
-        role.leadership?.note(isBlockedByReader: isBlockedByReader, now: now)
-        let throttleBytes = capacity.budget.throttleBytes(databaseBytes: pages.tipState.byteCount)
-        if pageMemory.delaysBatch(
-            after: now.since(pipeline.lastBegun), throttleBytes: throttleBytes)
-        {
-            wantsCheckpoint = true
-            return true
-        }
-        return isBlockedByReader || waitsForPageMemory()
+        let isBlockedByReader = resources.pageMemory.isBlockedByReader
+        leadership?.note(isBlockedByReader: isBlockedByReader, now: now)
+        return resources.delaysBatch(after: pipeline.lastBegun) || isBlockedByReader
+            || resources.waitsForPageMemory()
     }
 
     /// Executes queued requests in batches, until a limit on uncommitted batches or on memory is reached.
     func runBatches() throws(StorageError) {
-        while canStartBatch, pipeline.hasMemory(within: capacity.budget),
+        while canStartBatch, pipeline.hasMemory(within: resources.capacity.budget),
             // A quorum may commit without this disk, so unsaved log entries can pile up and need their own limit.
-            !saves.isFull, !isThrottled,
+            !saver.saves.isFull, !isThrottled,
             let tip
         {
             let isIsolated = runsRequestsSingly
@@ -43,13 +34,13 @@ extension Replica {
             let logSpace = log.space
             guard logSpace.canAccept(ReplicaLimits.logReserveBytes) else {
                 // Even deletions must be written to the log first, and it has no space left.
-                for request in chunk { fail(request.origin, .noSpace) }
+                for request in chunk { responder.fail(request.origin, .noSpace) }
                 return
             }
             // Pause defragmentation while a reader, such as a snapshot, pins old pages: moving pages would soon
             // exceed `MemoryBudget.pinnedBytes` and cancel it. Do not pause during a quota alarm, or a stalled
             // reader could keep defragmentation from ever clearing the alarm.
-            if !tip.executor.hasQuotaAlarm, pageMemory.hasOldReaderPressure {
+            if !tip.executor.hasQuotaAlarm, resources.pageMemory.hasOldReaderPressure {
                 background.pauseDefragmentation(now: now)
             }
             let due =
@@ -64,9 +55,10 @@ extension Replica {
             let began = output.turnMilliseconds.total
             let executed = try runBatch(chunk, due, on: tip)
             let mustPause = pipeline.end(afterMilliseconds: output.turnMilliseconds.total - began)
-            let wasHeavy = tip.executor.isBatchFull || byteCount >= capacity.budget.batchBytes
+            let wasHeavy =
+                tip.executor.isBatchFull || byteCount >= resources.capacity.budget.batchBytes
             if wasHeavy, !runsRequestsSingly {
-                backlog.takeExpired(now: now, deadline: requestDeadline).forEach(drop)
+                backlog.takeExpired(now: now, deadline: requestDeadline).forEach(responder.drop)
                 backlog.promote(afterOnlyLight: !executed.isEmpty && executed.allSatisfy(\.isLight))
             }
             // Read `self.tip` again: discarding a batch replaces the executor.
@@ -83,39 +75,37 @@ extension Replica {
             output.report(.quotaReached(executor.hasQuotaAlarm))
             if executor.hasQuotaAlarm { background.checkDefragmentation(now: now) }
         }
-        guard let quota = settings.executor.quotaBytes,
-            quotaMonitor.crossesWarningThreshold(quota, bytesInUse: status.bytesInUse)
-        else { return }
-        output.report(.quotaNear(bytesInUse: status.bytesInUse, quota: quota))
-        background.checkDefragmentation(now: now)
+        if resources.reportIfNearQuota() { background.checkDefragmentation(now: now) }
     }
 
     /// Takes the requests for the next batch; a membership change forms its own batch.
     private func takeBatchRequests(for executor: Executor) -> RequestQueue.Batch {
         let countMax = runsRequestsSingly ? 1 : ReplicaLimits.requestsPerBatchMax
-        let bytesMax = capacity.budget.batchBytes
+        let bytesMax = resources.capacity.budget.batchBytes
         if pipeline.admitsOnlyLight(now: now) {
             // `isolatedCount` stays: light requests overtake a failed batch's requests, which must still run singly.
             return backlog.takeLightBatch(countMax: countMax, bytesMax: bytesMax)
         }
         while true {
-            if mayChangeMembers, let change = role.leadership?.takePostponed() {
+            if mayChangeMembers, let change = leadership?.takePostponed() {
                 return ([change], change.byteCount)
             }
             guard let change = backlog.first, change.body.kind.changesMembers else { break }
             _ = backlog.popFirst()
-            role.leadership?.noteTaken(1)
+            leadership?.noteTaken(1)
             // Authorize now, or an unauthorized change would still cost a batch and a slot in the postponed queue.
             guard checkAuthorization(for: change, on: executor) else { continue }
             // Set the change aside, so that other requests do not wait behind it.
-            if role.leadership?.postpone(change) == false { fail(change.origin, .tooManyRequests) }
+            if leadership?.postpone(change) == false {
+                responder.fail(change.origin, .tooManyRequests)
+            }
         }
         let batch = backlog.takeBatch(countMax: countMax, bytesMax: bytesMax)
-        role.leadership?.noteTaken(max(batch.requests.count, 1))
+        leadership?.noteTaken(max(batch.requests.count, 1))
         return batch
     }
 
-    private var runsRequestsSingly: Bool { role.leadership?.isolatedCount ?? 0 > 0 }
+    private var runsRequestsSingly: Bool { leadership?.isolatedCount ?? 0 > 0 }
 
     /// Executes requests up to the batch's work limits, then the background work that is due; requeues the remainder.
     ///
@@ -127,8 +117,8 @@ extension Replica {
         let executor = tip.executor
         executor.beginBatch(
             now: now, term: node.term, bytesInUse: status.bytesInUse,
-            isDiskFull: diskSpace.isFull, recordsEvents: publication.isWatched,
-            logIndex: node.last.index.next, budget: capacity.budget)
+            isDiskFull: resources.diskSpace.isFull, recordsEvents: publisher.isWatched,
+            logIndex: node.last.index.next, budget: resources.capacity.budget)
         var responses: [ProposedBatch.Response] = []
         responses.reserveCapacity(chunk.count)
         var rest = chunk
@@ -154,7 +144,7 @@ extension Replica {
         let begun = chunk.dropLast(rest.count)
         if let encoded {
             // Keep the requests for a retry first, because this member may lose leadership while proposing.
-            begun.forEach(keepForRetry)
+            begun.forEach(responder.keepForRetry)
             let isTaken = try propose(encoded, responses, from: executor)
             if !isTaken { failBatch(begun, responses, EtcdError.leaderChanged.status) }
         } else {
@@ -172,53 +162,19 @@ extension Replica {
     /// Commits the batch's SQLite transaction; returns the entry payloads, or nil if no log entry is needed.
     private func commit(_ tip: Tip) throws(StorageError) -> EncodedBatch? {
         let executor = tip.executor
-        let next = pages.tipState.header.revision + 1
-        let first = executor.batch.firstTimedRevision ?? next
-        if let reading = settings.readClocks?() {
-            if first <= executor.keys.revision {
-                try executor.times.record(
-                    first...executor.keys.revision, reading, by: &revisionClock,
-                    compacted: executor.compacted)
-            } else {
-                try executor.times.check(reading, by: &revisionClock, before: next)
-            }
-        }
+        try writer.recordTimes(of: executor)
         try tip.commit.run()
         if background.takeFreelistOrderingRequest() {
             try pages.orderFreelist(count: SpaceReclamation.orderedPages, beneath: tip.connection)
         }
         if status.leadsAsSoleVoter, !pages.hasPendingChanges { return nil }
-        try executor.checkPageMemory()
-        // Diffing and compressing the pages of a large batch is slow too, so send heartbeats first.
-        if executor.workInBatch >= ReplicaLimits.changesPerHeartbeat { executor.sendHeartbeats() }
-        let header = executor.stateHeader
-        let maySplit =
-            min(header.format, pages.tipState.header.format) > .plain
-            && !executor.memberRegistry.hasChanged
-        let split = PageStore.Split(
-            partBytes: min(
-                log.payloadBytesMax / 2, settings.partBytesMax,
-                capacity.budget.replicationWindowBytes),
-            bytesMax: capacity.budget.batchEntryBytes)
-        let payloads = try pages.encode(header: header, split: maySplit ? split : nil)
-        let byteCount = payloads.reduce(0) { $0 + $1.count }
-        guard byteCount <= capacity.budget.batchEntryBytes,
-            payloads.allSatisfy({ $0.count <= log.payloadBytesMax })
-        else {
-            throw .tooLarge(what: "a batch of \(byteCount) bytes for the log")
-        }
-        // Check for space now: if the log refused the entry after the proposal, the batch could not be rolled back.
-        guard log.space.canAccept(byteCount + ReplicaLimits.logReserveBytesAfterBatch),
-            try diskSpace.hasSpaceForBatch(
-                of: byteCount, entryBytesMax: log.payloadBytesMax, hasQuorum: hasQuorum)
-        else { throw .disk(.full(path: "log")) }
-        return (payloads, byteCount)
+        return try writer.encode(batchOf: executor, leadingSince: leadership?.since)
     }
 
     private func run(
         _ request: ReplicaRequest, on executor: Executor, responses: inout [ProposedBatch.Response]
     ) throws(RequestFailure) {
-        guard mayExecute(request) else { return returnToSender(request.origin) }
+        guard mayExecute(request) else { return responder.returnToSender(request.origin) }
         if request.isFence { return responses.append(run(fence: request)) }
         let operation = request.body.kind.operation
         if operation != nil { output.note(.executing) }
@@ -263,7 +219,7 @@ extension Replica {
         let (payloads, byteCount) = encoded
         var effects =
             executor.memberRegistry.hasChanged
-            ? proposeMembers(payloads[0], executor.members) : node.step(.propose(payloads))
+            ? proposeMembers(payloads[0], executor.members) : raft.step(.propose(payloads))
         guard case .accepted(let first) = effects.proposal else {
             try resetTip()
             try perform(effects)
@@ -272,7 +228,7 @@ extension Replica {
         let last = first.index.advanced(by: payloads.count - 1)
         let pageBytes = pages.pendingBytes
         pages.seal(index: last.rawValue, term: first.term.rawValue)
-        issueReceipts(of: node.last, responses: responses)
+        forwarder.issueReceipts(of: node.last, responses: responses)
         pipeline.add(
             ProposedBatch(
                 index: last, term: first.term, byteCount: byteCount, responses: responses,
@@ -290,7 +246,7 @@ extension Replica {
             }
         #endif
         status.leases = executor.leases.count
-        holdSpareAppends(in: &effects)
+        sender.holdSpareAppends(in: &effects, of: pipeline)
         try perform(effects)
         return true
     }

@@ -1,76 +1,35 @@
 // Replica+Effects.swift: performs the effects that Raft requests.
-// Belongs here: sending, saving, leadership changes. Never here: deciding on them; applying (Replica+Apply.swift).
+// Belongs here: their order, and leadership changes. Never here: deciding on them; applying (Replica+Apply.swift).
 // Source: Docs.docc/Raft.md, "The contract"; Architecture.md, "The write path", 6 to 8.
 
 internal import Etcd
 internal import Raft
 internal import Storage
 
-extension ReplicaOutput {
-    /// By default, queues the messages as usual, which is soon enough where turns take no time, as in a simulation.
-    func sendAtOnce(_ messages: [Message]) {
-        for message in messages { send(message) }
-    }
-
-    var turnMilliseconds: (total: UInt64, sinceSend: UInt64) { (0, 0) }
-    var processorMilliseconds: UInt64 { 0 }
-}
-
 extension Replica {
+    /// Passes an input to Raft and performs the effects.
+    func step(_ input: Input) throws(StorageError) { try perform(raft.step(input)) }
+
+    /// Like `step`, for callers that cannot throw: a storage error stops the replica.
+    func stepOrStop(_ input: Input) { guarded { () throws(StorageError) in try step(input) } }
+
     func perform(_ effects: Effects) throws(StorageError) {
-        for message in effects.sendNow { send(message) }
-        if effects.needsSave { try save(effects) }
-        if !effects.sendAfterSave.isEmpty {
-            saves.hold(effects.sendAfterSave, until: effects.saveNumber)
-            // The sender waits for this response, as before a leadership transfer.
-            if !effects.needsSave { startDelayedSaves() }
-        }
+        for message in effects.sendNow { sender.send(message) }
+        try saver.persist(effects)
         status.term = node.term
         status.note(last: node.last)
-        if let leadership = effects.leadership { try handleLeadershipChange(leadership) }
+        if let change = effects.leadership { try handleLeadershipChange(change) }
         if let membership = effects.membership { noteMembership(membership) }
         if let committed = effects.committed { try publish(committed) }
         noteReads(effects)
         for request in effects.needEntries { try load(request) }
         if let offer = effects.snapshotOffered {
-            noteSnapshotOffer(reaching: offer.reaching)
+            admission.noteSnapshotOffer(reaching: offer.reaching)
             output.fetchSnapshot(from: offer.from)
         }
-        if let outcome = effects.transfer { noteTransferFailed(outcome) }
+        // Raft abandoned the transfer or never started it; the cause makes no difference to its callers.
+        if effects.transfer != nil { transfer.end(leader: nil) }
         for member in effects.unresponsive { output.announceStepDown(to: member) }
-    }
-
-    private func save(_ effects: Effects) throws(StorageError) {
-        var ticket: LogTicket?
-        if let index = effects.truncateAfter {
-            ticket = try log.truncate(after: index.rawValue, term: term(at: index).rawValue)
-        }
-        let entries = effects.append.map(LogEntry.init)
-        let hardState = effects.save.map {
-            LogHardState(
-                term: $0.term.rawValue, vote: $0.vote?.rawValue ?? 0, commit: $0.commit.rawValue)
-        }
-        let bytes = effects.append.reduce(0) { $0 + $1.byteCount }
-        let isDelayed = mayDelaySave(effects, byteCount: bytes)
-        if !entries.isEmpty || hardState != nil {
-            ticket = try log.append(entries, hardState: hardState, isDelayed: isDelayed)
-        }
-        guard let ticket else { preconditionFailure("a save without anything to save") }
-        let end = saves.delayedUntil ?? now.advanced(milliseconds: settings.delayedSaveMilliseconds)
-        saves.delayedUntil = isDelayed ? end : nil
-        #if SIMULATION
-            if isDelayed, ServerBug.delayedSaveAcknowledged.isPlanted {
-                effects.sendAfterSave.forEach(output.send)
-            }
-        #endif
-        saves.add(
-            PendingSaves.Save(
-                ticket: ticket, number: effects.saveNumber, byteCount: bytes, last: node.last.index,
-                requestedAt: now))
-    }
-
-    private func term(at index: LogIndex) -> Term {
-        index == node.memoryBase.index ? node.memoryBase.term : node.entry(at: index).id.term
     }
 
     /// Reads older entries from disk for a lagging member.
@@ -78,26 +37,26 @@ extension Replica {
     /// If Raft is given no entries, it repeats the request at once, which could loop forever. So if the entries were
     /// removed from the log, Raft is told of the removal first. If they are not on disk yet, the request is deferred.
     private func load(_ request: EntriesRequest) throws(StorageError) {
-        guard role.leadership?.deferredReads.hasLoaded == false else { return deferRead(request) }
+        guard leadership?.deferredReads.hasLoaded == false else { return deferRead(request) }
         let first = request.from.rawValue
         if let term = log.term(of: first - 1),
             let found = storedEntries(request)
         {
-            role.leadership?.deferredReads.noteLoaded()
+            leadership?.deferredReads.noteLoaded()
             let base = EntryID(term: Term(term), index: LogIndex(first - 1))
-            return try perform(node.step(.loaded(found, after: base, for: request.member)))
+            return try step(.loaded(found, after: base, for: request.member))
         }
         let begin = LogIndex(log.firstIndex)
         guard request.from < begin, begin.previous <= node.applied else {
             return deferRead(request)
         }
         logReleased(before: begin)
-        try perform(node.step(.loaded([], after: .zero, for: request.member)))
+        try step(.loaded([], after: .zero, for: request.member))
     }
 
     /// Postpones a read to a later turn; does nothing on a follower, which sends no entries.
     private func deferRead(_ request: EntriesRequest) {
-        role.leadership?.deferredReads.wait(request)
+        leadership?.deferredReads.wait(request)
     }
 
     /// Reads entries from the log on disk; nil if they are not saved yet, already removed or unreadable.
@@ -124,19 +83,20 @@ extension Replica {
 
     /// Retries the deferred reads, serving members in round-robin order.
     func loadDeferredEntries() throws(StorageError) {
-        role.leadership?.deferredReads.beginTurn()
-        while let request = role.leadership?.deferredReads.takeNext() { try load(request) }
+        leadership?.deferredReads.beginTurn()
+        while let request = leadership?.deferredReads.takeNext() { try load(request) }
     }
 
     // MARK: leadership
 
     private func handleLeadershipChange(_ change: LeadershipChange) throws(StorageError) {
         reads.restartRounds()
-        redirectToNewLeader()
+        forwarder.redirectToNewLeader().forEach(requeue)
         switch change {
         case .becameLeader(let term):
             status.leader = node.id
-            role = .leader(Leadership(termStart: node.last.index, since: now))
+            leadership = Leadership(termStart: node.last.index, since: now)
+            admission.stopFollowing()
             // Send now, so that the followers and the local log writer persist the term's first entry while this member
             // opens the tip.
             sendHeartbeats()
@@ -148,14 +108,14 @@ extension Replica {
         case .leaderKnown(let term, let leader):
             note(leader, in: term)
         }
-        settleTransfer()
+        if let leader = node.leader, leader != node.id { transfer.end(leader: leader) }
     }
 
     private func note(_ leader: MemberID?, in term: Term) {
         if leader == nil, status.leader != nil { status.leaderLostAt = now }
         status.leader = leader
         status.leadsAsSoleVoter = false
-        forwards.resume()
+        forwarder.resume()
         output.report(.leaderChanged(term: term, leader: status.leader))
     }
 
@@ -198,13 +158,14 @@ extension Replica {
                     queue(ReplicaRequest(origin: .nobody, body: end, byteCount: 64))
                 }
             }
-            if ServerBug.staleCache.isPlanted { keptWriter = tip?.connection ?? keptWriter }
+            if ServerBug.staleCache.isPlanted { writer.keep(tip?.connection) }
         #endif
-        let postponed = role.leadership?.postponed ?? []
-        role = .follower(FollowerState())
+        let postponed = leadership?.postponed ?? []
+        leadership = nil
+        admission.startFollowing()
         pages.discard(after: pages.committedState.index)
         pipeline.orphanAll()
-        endQuorumFirst()
+        sender.stopLeading()
         for response in background.stopLeading() + reads.takeResponses() { retry(response.origin) }
         backlog.append(contentsOf: postponed)
         refuseForwardedBacklog()

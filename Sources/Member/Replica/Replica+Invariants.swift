@@ -1,4 +1,4 @@
-// Replica+Invariants.swift: invariants checked for every response and after every turn, in release builds too.
+// Replica+Invariants.swift: invariants checked after every turn, in release builds too.
 // Belongs here: checks. Never here: anything that changes the replica.
 // Source: Architecture.md, "Invariants", 1 and 3.
 
@@ -6,14 +6,6 @@ internal import Raft
 internal import Storage
 
 extension Replica {
-    /// Traps if a response that is about to be sent depends on an uncommitted entry.
-    func checkResponse(dependingOn index: LogIndex) {
-        precondition(
-            index <= node.commit,
-            "a response depends on entry \(index.rawValue), committed \(node.commit.rawValue)"
-        )
-    }
-
     /// Traps if an invariant that must hold between turns is violated.
     func checkInvariants() {
         let published = status.applied
@@ -22,9 +14,10 @@ extension Replica {
             published <= node.commit,
             "published \(published.rawValue), committed \(node.commit.rawValue)")
         precondition(published <= tip, "published \(published.rawValue), tip \(tip.rawValue)")
-        let leads = role.leadership != nil
+        let leads = leadership != nil
         precondition(
             leads == (node.role == .leader), "\(leads ? "leads" : "follows") as \(node.role)")
+        precondition(leads == (admission.follower == nil), "a member either leads or follows")
         guard let open = pipeline.indexes else { return }
         precondition(
             leads && open.upperBound <= node.last.index,

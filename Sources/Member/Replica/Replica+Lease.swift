@@ -10,7 +10,7 @@ extension Replica {
     /// Responds to a keepalive or a lease query, and returns the size of a query's response.
     @discardableResult
     func respondToLeaseQuery(_ request: ReplicaRequest, on executor: Executor) -> Int {
-        keepForRetry(request)
+        responder.keepForRetry(request)
         guard checkAuthorization(for: request, on: executor) else { return 0 }
         if case .leaseKeepAlive(let renewal) = request.body {
             keepAlive(renewal.id, for: request)
@@ -21,8 +21,8 @@ extension Replica {
             message = try response(toQuery: request, on: executor)
         } catch {
             switch error {
-            case .refused(let reason): fail(request.origin, reason)
-            case .store(let error): fail(request.origin, after: error)
+            case .refused(let reason): responder.fail(request.origin, reason)
+            case .store(let error): failRead(request.origin, after: error)
             }
             return 0
         }
@@ -40,7 +40,7 @@ extension Replica {
         toQuery request: ReplicaRequest, on executor: Executor
     ) throws(RequestFailure) -> [UInt8] {
         let header = executor.header(
-            revision: publication.revision, respondingAs: member(respondingTo: request.origin))
+            revision: publisher.revision, respondingAs: member(respondingTo: request.origin))
         var writer = ProtoWriter(capacity: Executor.responseBytesExpected)
         switch request.body {
         case .leaseTimeToLive(let query):
@@ -60,7 +60,7 @@ extension Replica {
             writer.beginLeaseTimeToLiveResponse(
                 header, id: lease.id, ttl: remaining, grantedTTL: lease.timeToLive)
             guard query.keys else { break }
-            let bytesMax = capacity.budget.messageBytes
+            let bytesMax = resources.capacity.budget.messageBytes
             try storing { () throws(StorageError) in
                 try executor.keys.reader.forEachKey(
                     ofLease: lease.id, while: { writer.count <= bytesMax }
@@ -105,13 +105,14 @@ extension Replica {
         guard let lease = renew(id, for: origin) else { return }
         // On a sole voter, share a committed lease with the event loops, so that they can renew it without the replica.
         if status.leadsAsSoleVoter, lease.entry <= status.applied { executor.leases.share(lease) }
-        deliver(.message(keepAliveResponse(id, ttl: lease.timeToLive, to: origin)), to: origin)
+        responder.deliver(
+            .message(keepAliveResponse(id, ttl: lease.timeToLive, to: origin)), to: origin)
     }
 
     /// Restarts a lease's TTL; returns nil if the lease has expired or its TTL must first be persisted.
     private func renew(_ id: Int64, for origin: RequestOrigin) -> Lease? {
         if let executor = tip?.executor, executor.isReadOnly {
-            deliver(.failure(executor.standby.refusal), to: origin)
+            responder.deliver(.failure(executor.standby.refusal), to: origin)
             return nil
         }
         guard let lease = tip?.executor.leases.renew(id, now: now) else {
@@ -143,7 +144,7 @@ extension Replica {
     ) -> [UInt8] {
         guard let executor = tip?.executor else { return [] }
         let header = executor.header(
-            revision: publication.revision, respondingAs: member(respondingTo: origin))
+            revision: publisher.revision, respondingAs: member(respondingTo: origin))
         var writer = ProtoWriter(capacity: Executor.responseBytesExpected)
         writer.leaseKeepAliveResponse(header, id: id, ttl: ttl)
         return writer.take()
@@ -158,17 +159,17 @@ extension Replica {
             switch error {
             case .refused(let reason):
                 respond([ProposedBatch.Response(to: request.origin, .failure(reason.status))])
-            case .store(let error): fail(request.origin, after: error)
+            case .store(let error): failRead(request.origin, after: error)
             }
             return false
         }
     }
 
     /// Fails a request that hit a storage error outside a batch; it has only read, so other requests are unaffected.
-    private func fail(_ origin: RequestOrigin, after error: StorageError) {
+    private func failRead(_ origin: RequestOrigin, after error: StorageError) {
         output.report(.requestFailed(error))
-        checkForCorruption()
-        deliver(.failure(badPageStatus(error)), to: origin)
+        integrity.checkForCorruption()
+        responder.deliver(.failure(integrity.badPageStatus(error)), to: origin)
     }
 
     /// Sends responses that were computed on the tip, once the entries that they may depend on are committed.

@@ -9,19 +9,19 @@ extension Replica {
     /// Requests one read index for all waiting reads if a leader is known; called once per turn.
     func requestReadIndex() throws(StorageError) {
         reads.expireRounds(now: now)
-        if reads.takePeerWaitTimeout(now: now) { try perform(node.step(.hurryReads)) }
+        if reads.takePeerWaitTimeout(now: now) { try step(.hurryReads) }
         guard node.leader != nil else { return }
         guard let context = reads.beginRound(begun: status.readsBegun, now: now) else { return }
         let mayWait = tip != nil && reads.mayWaitForPeerRequests(now: now)
         if mayWait { reads.waitForPeerRequests(now: now) }
-        var effects = node.step(.readIndex(context, mayWait: mayWait))
-        holdSpareHeartbeats(in: &effects)
+        var effects = raft.step(.readIndex(context, mayWait: mayWait))
+        sender.holdSpareHeartbeats(in: &effects)
         try perform(effects)
     }
 
     func noteReads(_ effects: Effects) {
         for read in effects.readStates {
-            readQuorum.dropHeld()
+            sender.noteReadConfirmed()
             reads.resolve(read.context, index: read.index, begun: status.readsBegun, now: now)
         }
         for context in effects.readsFailed {

@@ -14,7 +14,7 @@ extension Replica {
         var notified = Set<RequestOrigin>()
         for origin in requests.map(\.origin) + responses.map(\.origin)
         where notified.insert(origin).inserted {
-            deliver(.failure(reason), to: origin)
+            responder.deliver(.failure(reason), to: origin)
         }
     }
 
@@ -25,7 +25,7 @@ extension Replica {
         tip?.executor.leases.unshareAll()
         tip?.executor.restoreEndedLeases()
         let memory = tip?.executor.carriedState
-        role.leadership?.tip = nil
+        leadership?.tip = nil
         pages.discard(after: pages.tipState.index)
         _ = try openTipUnlessCorrupt(with: memory)
     }
@@ -67,13 +67,13 @@ extension Replica {
         if !mayFitAlone, !due.isEmpty {
             if due.defragments { background.abandonDefragmentation() }
             // The background work may be at fault. Retry the requests, the first in its own batch to ensure progress.
-            if !requests.isEmpty { role.leadership?.isolate(1) }
+            if !requests.isEmpty { leadership?.isolate(1) }
             backlog.putBack(requests)
             (requests, responses) = ([], [])
         }
         output.report(.requestFailed(error))
         status.countFailedProposals(requests.count)
-        checkForCorruption()
+        integrity.checkForCorruption()
         let reason: RPCStatus =
             switch (error, responses.last?.content) {
             // The batch had one request, which was refused after it had started to write.
@@ -82,7 +82,7 @@ extension Replica {
                 begun > 0 ? EtcdError.requestTooLarge.status : EtcdError.tooManyRequests.status
             case (.queueFull, _), (.recovering, _), (.busy, _): EtcdError.tooManyRequests.status
             case (.disk(.full), _): EtcdError.noSpace.status
-            default: badPageStatus(error)
+            default: integrity.badPageStatus(error)
             }
         failBatch(
             requests, responses + due.renewalResponses + due.lateKeepAlives.map(\.response), reason)
@@ -101,7 +101,7 @@ extension Replica {
             [EtcdError.requestTooLarge.status, EtcdError.leaderChanged.status].contains(refusal)
         else { return requests }
         status.countFailedProposals(1)
-        deliver(.failure(refusal), to: response.origin)
+        responder.deliver(.failure(refusal), to: response.origin)
         return requests.dropLast()
     }
 
@@ -110,7 +110,7 @@ extension Replica {
         _ requests: ArraySlice<ReplicaRequest>, _ due: DueWork
     ) throws(StorageError) {
         backlog.putBack(requests)
-        role.leadership?.isolate(requests.count)
+        leadership?.isolate(requests.count)
         background.putBack(due)
         try resetTip()
         // Run the background work now, in its own batch; sharing one with requests could make it fail every time.

@@ -5,48 +5,47 @@
 
 internal import Raft
 internal import Storage
-internal import Synchronization
+
+/// The kinds of requests that may accumulate without waking the replica, to be processed together later.
+package enum CoalescedRequests {
+    case nothing
+    /// Read index requests, which wait to share one read index while fewer than `until` reads began since startup.
+    case reads(until: Int)
+    /// Requests that go through the log.
+    case writes
+    case everything
+
+    /// Returns whether a set of requests may keep waiting without waking the replica.
+    ///
+    /// - Parameters:
+    ///   - isForReadsOnly: whether all of them are read index requests.
+    ///   - isForLogOnly: whether all of them go through the log.
+    ///   - readsBegun: the number of linearizable reads begun since startup.
+    package func delays(isForReadsOnly: Bool, isForLogOnly: Bool, readsBegun: Int) -> Bool {
+        switch self {
+        case .nothing: false
+        case .reads(let wanted): isForReadsOnly && readsBegun < wanted
+        case .writes: isForLogOnly
+        case .everything: true
+        }
+    }
+}
 
 extension Replica {
-    /// Ends a turn; returns true if it took so long that peer messages must be read before the next turn.
-    ///
-    /// - Parameter now: the current time; `self.now` still holds the time at which the turn began.
-    package func endTurn(now: Tick) -> Bool {
-        let began = self.now
-        let length = now.since(began)
-        background.ended(turn: began, at: now)
-        tip?.executor.turnEnded(after: length)
-        releaseCacheIfDue(now: now)
-        guard length >= ReplicaLimits.longTurnMilliseconds else { return false }
-        tip?.executor.leases.compensateForStall(from: began, to: now)
-        saves.compensateForStall(from: began, to: now)
-        return true
-    }
-
-    /// Periodically empties the writer's SQLite cache, and drops the expired receipts of forwarded requests.
-    ///
-    /// This frees memory on an idle member. A busy leader refills the cache from the page store in a few milliseconds.
-    private func releaseCacheIfDue(now: Tick) {
-        guard now >= nextCacheRelease else { return }
-        nextCacheRelease = now.advanced(milliseconds: ReplicaLimits.cacheReleaseMilliseconds)
-        tip?.connection.releaseCache()
-        status.receipts.withLock { $0.removeExpired(now: now) }
-    }
-
     /// When `turn` must be called next even if no input arrives; nil for never.
     package var nextWake: Tick? {
         guard failure == nil else { return nil }
         let soon = now.advanced(milliseconds: settings.tickMilliseconds)
-        let tick = ticks.due(after: node.ticksUntilDue)
+        let tick = raft.nextTick
         // Coalesced read requests may still be waiting in the inbox.
         let coalescingDeadline = reads.coalescer.until > now ? reads.coalescer.until : nil
         var wake = EarliestDeadline()
         if isWaiting { wake.add(soon) }
         wake.add(coalescingDeadline)
-        wake.add(forwards.nextDeadline)
-        wake.add(saves.delayedUntil)
-        wake.add(writeQuorum.deadline)
-        wake.add(readQuorum.deadline)
+        wake.add(forwarder.table.nextDeadline)
+        wake.add(saver.saves.delayedUntil)
+        wake.add(sender.writeQuorum.deadline)
+        wake.add(sender.readQuorum.deadline)
         guard let tip else {
             wake.add(tick)
             return wake.tick
@@ -59,7 +58,7 @@ extension Replica {
         // Overdue background work must have been blocked in the last turn, so retry after a tick instead of spinning.
         wake.add(nextBackgroundWork(of: tip.executor).map { $0 > now ? $0 : soon })
         if !isSingleNode { wake.add(tick) }
-        if diskSpace.isFull || diskSpace.isLogFull {
+        if resources.diskSpace.isFull || resources.diskSpace.isLogFull {
             wake.add(now.advanced(milliseconds: DiskSpaceMonitor.checkMilliseconds))
         }
         return wake.tick
@@ -79,14 +78,14 @@ extension Replica {
         corruption != nil || reads.waitingCount > 0 || hasDeferredEntryReads || !leaseLists.isEmpty
             // Requests queued behind uncommitted batches need no timer, because the commit wakes the replica.
             || !backlog.isEmpty && (pipeline.isEmpty || isThrottled)
-            || (tip == nil && (!backlog.isEmpty || !forwards.maySend(now: now)))
+            || (tip == nil && (!backlog.isEmpty || !forwarder.table.maySend(now: now)))
     }
 
     /// The kinds of new requests that need not wake the replica, because it could not start them yet anyway.
     ///
     /// They accumulate into larger, cheaper batches until a commit, a response or the next tick wakes the replica.
     package var coalescing: CoalescedRequests {
-        if tip == nil ? !forwards.maySend(now: now) : !canStartBatch {
+        if tip == nil ? !forwarder.table.maySend(now: now) : !canStartBatch {
             // A sole voter may have no ticks to wake it, so keepalives must do so. Otherwise they would wait until a
             // slow disk finishes its write, and their leases could expire.
             return status.leadsAsSoleVoter ? .writes : .everything
@@ -104,10 +103,11 @@ extension Replica {
     /// until a follower's response or the next heartbeat wakes the replica.
     package var awaitsSaves: Bool {
         // A sole voter has no heartbeats that would wake it later.
-        status.leadsAsSoleVoter || saves.holdsMessages || hasDeferredEntryReads || saves.isFull
+        status.leadsAsSoleVoter || saver.saves.holdsMessages || hasDeferredEntryReads
+            || saver.saves.isFull
             || node.awaitsSave
     }
 
     /// Whether followers wait for entries that must first be read from disk.
-    private var hasDeferredEntryReads: Bool { role.leadership?.deferredReads.isEmpty == false }
+    private var hasDeferredEntryReads: Bool { leadership?.deferredReads.isEmpty == false }
 }

@@ -56,8 +56,3 @@ package enum ReplicaActivity: Sendable {
     /// A compaction begins to remove rows.
     case compacting
 }
-
-extension Replica {
-    /// Whether this member leads and has opened its tip, so that it can execute requests.
-    package var isLeading: Bool { tip != nil }
-}

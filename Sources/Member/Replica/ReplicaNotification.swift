@@ -41,10 +41,10 @@ package enum ReplicaNotification: Sendable {
 
 extension Replica {
     package func take(_ item: ReplicaNotification, now: Tick) {
-        self.now = max(self.now, now)
+        raft.setTime(max(self.now, now))
         switch item {
         case .saved(let ticket): saved(through: ticket)
-        case .logFull: diskSpace.noteLogFull()
+        case .logFull: resources.noteLogFull()
         case .logFailed(let error): logFailed(error)
         case .logReleased(let first): logReleased(before: first)
         case .message(let message, let stamp): received(message, stamp: stamp)
@@ -52,15 +52,18 @@ extension Replica {
         case .connected(let member): connected(member)
         case .disconnected(let member): disconnected(member)
         case .steppedDown(let member, let term): steppedDown(member, in: term)
-        case .peerReportedLog(let member, let last): peerReportedLog(member, lastIndex: last)
+        case .peerReportedLog(let member, let last):
+            if hasCommittedInTerm { regression.peerReportedLog(member, lastIndex: last) }
         case .forwardReady(let member, let checks): forwardReady(to: member, checksTerm: checks)
         case .forwardLost(let member): forwardLost(to: member)
         case .forwardRefused(let sequences): forwardRefused(sequences)
         case .corrupt(let error):
-            if let corruption = Corruption(error) { noteCorruption(corruption, because: error) }
+            if let corruption = Corruption(error) {
+                integrity.noteCorruption(corruption, because: error)
+            }
         case .repaired(let pages, let remaining): pagesRepaired(pages, remaining: remaining)
         case .bootstrapConfirmed: bootstrapConfirmed()
-        case .snapshotUseless: role.followerState?.oversized?.noteUselessSnapshot()
+        case .snapshotUseless: admission.noteUselessSnapshot()
         case .leave: transferLeadershipToBest(reason: "this member is about to stop")
         }
     }

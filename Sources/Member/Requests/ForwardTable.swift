@@ -9,7 +9,7 @@ internal import Raft
 /// The forwarded requests whose outcome has not been delivered yet.
 ///
 /// The leader's response may never come if the connection breaks or the leader changes. A request is *traceable* if
-/// this member can then learn from the committed log whether it was executed (Replica+Receipts.swift). If the leader
+/// this member can then learn from the committed log whether it was executed (Forwarder.swift). If the leader
 /// stays, this member must also send a *fence*, a barrier request after which the leader refuses everything that this
 /// member sent earlier (Replica+Fence.swift). A *light* request is a small one that is not part of a burst
 /// (`ReplicaRequest.isLight`).

@@ -1,6 +1,6 @@
 // Executor+Joining.swift: members that add themselves, and the desired cluster size.
 // Belongs here: each request's checks and writes. Never here: authorization (JoinGate.swift), automatic removal
-// (Replica+ScaleDown.swift).
+// (MemberTracker+ScaleDown.swift).
 
 internal import Etcd
 internal import Storage

@@ -126,7 +126,7 @@ package struct OpenedStore {
     /// Replays committed entries, stopping early if the database is corrupt.
     ///
     /// After such a stop, the running member fetches intact pages from a peer; a single-node cluster exits instead
-    /// (`Replica.applyUnlessCorrupt`).
+    /// (`CorruptionMonitor.applyUnlessCorrupt`).
     /// - Returns: whether replay reached `last`. A batch whose entries continue beyond `last` is not applied here.
     private static func redo(
         _ log: LogStore, _ pages: PageStore, from first: LogIndex, through last: LogIndex

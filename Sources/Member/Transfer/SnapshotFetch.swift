@@ -97,7 +97,7 @@ package final class SnapshotFetch {
 
     /// Completes a snapshot, unless installing it would erase committed writes, which stops the replica.
     ///
-    /// A store without an incarnation has no such writes (`Replica.hasOwnHistory`).
+    /// A store without an incarnation has no such writes (`CorruptionMonitor.hasOwnHistory`).
     private func finishSnapshot(_ staging: SnapshotStaging) throws(StorageError) -> StoreState {
         #if SIMULATION
             if PeerBug.otherHistoryOverwritten.isPlanted { return try staging.finish() }

@@ -1,5 +1,5 @@
 // StatefulSetWatch.swift: the leader polls the replica count of its StatefulSet.
-// Belongs here: polling, and logging failed requests. Never here: removing members (Replica+ScaleDown.swift).
+// Belongs here: polling, and logging failed requests. Never here: removing members (MemberTracker+ScaleDown.swift).
 // Why: a pod on a failed host never runs its preStop hook, and a scale-up must be known before new members join.
 
 internal import Etcd

@@ -1,5 +1,5 @@
 // LeaderRequirement.swift: fails calls that require a leader when there is none, or when this member is stalled.
-// Belongs here: which calls are refused or canceled. Never here: detecting a stall (Replica+Space.swift).
+// Belongs here: which calls are refused or canceled. Never here: detecting a stall (AppendAdmission.swift).
 // Source: Rules.md G9. A member is stalled if it lacks committed entries and makes no progress. Its watches end with
 // `EtcdError.stopped`, because Go's client then resumes them on another member, which it does not after "no leader".
 

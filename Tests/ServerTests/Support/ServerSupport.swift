@@ -305,7 +305,9 @@ final class ReplicaRig {
         turn(after: time - min(time, now))
     }
 
-    private var isSaveDelayed: Bool { replica.saves.delayedUntil != nil && !store.log.isFlushDue }
+    private var isSaveDelayed: Bool {
+        replica.saver.saves.delayedUntil != nil && !store.log.isFlushDue
+    }
 
     /// One turn of the log's writer: saves what is queued and says so; false if there was nothing.
     @discardableResult

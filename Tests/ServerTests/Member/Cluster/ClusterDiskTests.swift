@@ -102,7 +102,7 @@ import TestSupport
         _ = cluster.ask(leader, .put("k", "v"))
         let reader = try #require(try store.checkOut())
         var rounds = 0
-        while cluster[leader].replica.role.leadership?.blockedByReaderSince == nil, rounds < 100 {
+        while cluster[leader].replica.leadership?.blockedByReaderSince == nil, rounds < 100 {
             _ = cluster.ask(leader, .put("k", "v"), within: 500)
             for place in 0..<3 {
                 while try !cluster[place].checkpointStep(pages: 1024) { cluster.settle() }

@@ -383,7 +383,7 @@ import Transport
         cluster.refusesRequests = false
         cluster.run(milliseconds: 1000)
         // Then it is known under the new one
-        let row = cluster[leader].replica.publishedMembers.rows.first {
+        let row = cluster[leader].replica.members.published.rows.first {
             $0.id == ClusterWorld.id(late)
         }
         #expect(row?.clientURLs == ["http://127.0.0.1:9999"])

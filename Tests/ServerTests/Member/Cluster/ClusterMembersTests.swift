@@ -49,8 +49,8 @@ import TestSupport
         _ = try #require(cluster.awaitLeader())
         cluster.run(milliseconds: 1000)
         for rig in cluster.rigs.compactMap({ $0 }) {
-            #expect(rig.replica.publishedMembers.rows.count == 3)
-            for (place, row) in rig.replica.publishedMembers.rows.enumerated() {
+            #expect(rig.replica.members.published.rows.count == 3)
+            for (place, row) in rig.replica.members.published.rows.enumerated() {
                 #expect(row.clientURLs == ["http://127.0.0.1:\(3380 + place)"])
             }
         }
@@ -82,7 +82,7 @@ import TestSupport
         for _ in 0..<400 where cluster.leader == nil { cluster.run(milliseconds: 25) }
         let new = try #require(cluster.leader)
         let identity = Identity(clusterID: 0xc1, memberID: ClusterWorld.id(new))
-        let rows = cluster[new].replica.publishedMembers.rows
+        let rows = cluster[new].replica.members.published.rows
         let directory = PeerDirectory(
             rows, ownID: identity.member, isBootstrapping: false, status: cluster[new].status)
         directory.set(rows, removed: [])
@@ -286,7 +286,7 @@ import TestSupport
         let leader = try #require(cluster.leader)
         let rig = cluster[(leader + 1) % 3]
         let error = StorageError.corruptPage(page: 3, reason: "test")
-        rig.replica.noteCorruption(.pages([3, 9]), because: error)
+        rig.replica.integrity.noteCorruption(.pages([3, 9]), because: error)
         // 12 was found beside them, and the one asked had no good copy of it.
         rig.replica.pagesRepaired([9, 200], remaining: [3, 12])
         #expect(rig.replica.corruption == .pages([3, 12]) && rig.status.hasLocalCorruption)
@@ -297,7 +297,7 @@ import TestSupport
         cluster.run(milliseconds: 3000)
         #expect(rig.output.repairs.count == asked)
         // Nobody knows where the difference is, so no page settles it.
-        rig.replica.noteCorruption(.everything, because: error)
+        rig.replica.integrity.noteCorruption(.everything, because: error)
         rig.replica.pagesRepaired([3], remaining: [])
         #expect(rig.replica.corruption == .everything)
     }
@@ -310,7 +310,7 @@ import TestSupport
         let error = StorageError.corruptPage(page: 3, reason: "test")
         for place in 0..<2 {
             cluster[place].output.refusesRepairs = true
-            cluster[place].replica.noteCorruption(.pages([3]), because: error)
+            cluster[place].replica.integrity.noteCorruption(.pages([3]), because: error)
         }
         cluster.run(milliseconds: 20_000)
         #expect(cluster.leader == 2)
@@ -320,7 +320,7 @@ import TestSupport
         }
         #expect(transferCount <= 2)
         // What was not begun is no attempt.
-        #expect(rig.replica.repair.attempts == 0)
+        #expect(rig.replica.integrity.repair.attempts == 0)
         rig.output.refusesRepairs = false
         cluster.run(milliseconds: 5000)
         #expect(rig.output.repairSources.starts(with: [2, 1, 2, 1].map(ClusterWorld.id)))
@@ -330,7 +330,7 @@ import TestSupport
     func damageAlone() throws {
         let rig = try ReplicaRig.started()
         let error = StorageError.corruptPage(page: 3, reason: "test")
-        rig.replica.noteCorruption(.pages([3]), because: error)
+        rig.replica.integrity.noteCorruption(.pages([3]), because: error)
         rig.settle(after: 100)
         #expect(rig.output.reports.contains(.corrupt(error)))
         #expect(rig.status.hasLocalCorruption)
@@ -391,7 +391,8 @@ import TestSupport
             }
             // Who can't read who the members are hopes for others
             #expect(
-                !again.replica.repair.isStalled || again.replica.node.membership.members.isEmpty)
+                !again.replica.integrity.repair.isStalled
+                    || again.replica.node.membership.members.isEmpty)
             disk = disk.afterCrash(.everything)
             disk.flipBit("data/db", offset: page * 4096 + 9)
         }

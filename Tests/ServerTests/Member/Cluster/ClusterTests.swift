@@ -128,7 +128,7 @@ import TestSupport
             rig.output.whenSentAtOnce = { [unowned rig] in
                 guard first == nil else { return }
                 first = (
-                    rig.replica.isLeading, !rig.replica.saves.isEmpty,
+                    rig.replica.isLeading, !rig.replica.saver.saves.isEmpty,
                     rig.output.traffic.map(\.traffic)
                 )
             }
@@ -157,7 +157,7 @@ import TestSupport
         leader.turn()
         let end = Tick(milliseconds: leader.now + 2 * timeout)
         #expect(leader.replica.endTurn(now: end))
-        #expect(leader.replica.saves.newestRequestedAt == end)
+        #expect(leader.replica.saver.saves.newestRequestedAt == end)
     }
 
     @Test("failover: requests that wait for a leader are carried out by the next one")

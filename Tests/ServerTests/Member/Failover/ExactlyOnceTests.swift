@@ -159,7 +159,7 @@ import TestSupport
         cluster.isolate(leader, false)
         cluster.run(milliseconds: 1000)
         #expect(tickets.allSatisfy { hasResponse($0, on: leader) } && executions(on: leader) == 1)
-        #expect(cluster[leader].replica.pipeline.retryableCalls.isEmpty)
+        #expect(cluster[leader].replica.responder.retryableCalls.isEmpty)
     }
 
     @Test("only a request that may have changed something has a receipt, and responses are bounded")

@@ -2,6 +2,7 @@
 // Belongs here: the rules alone. Never here: elections (ClusterTests.swift), reasons (ClusterDiskTests.swift).
 
 import Raft
+import TestSupport
 import Testing
 
 @testable import Etcd
@@ -48,16 +49,17 @@ import Testing
         #expect(leadership.blockedByReaderSince == nil)
     }
 
-    @Test("part: what concerns the other part changes nothing")
-    func part() {
-        var part = ReplicaRole.follower(FollowerState())
-        part.followerState?.noteSnapshotOffer(reaching: LogIndex(9), isDiskFull: true)
-        part.leadership?.isolate(3)
-        #expect(part.leadership == nil && part.followerState?.lacksEntries(applied: 1) == true)
-        part = .leader(Leadership(termStart: LogIndex(5), since: Self.tick(0)))
-        part.leadership?.isolate(3)
-        part.followerState?.noteAccepted()
-        #expect(part.followerState == nil && part.leadership?.isolatedCount == 3)
+    @Test("a member has the state of a follower or of a leader, never both")
+    func roles() throws {
+        let disk = FaultyDisk()
+        try ReplicaRig.prepareLog(disk, segmentBytes: 256 << 10)
+        let rig = try ReplicaRig(disk: disk)
+        let admission = rig.replica.admission
+        #expect(rig.replica.leadership == nil && admission.follower != nil)
+        rig.start()
+        rig.settle()
+        admission.noteSnapshotOffer(reaching: 9)
+        #expect(rig.replica.leadership != nil && admission.follower == nil)
     }
 
     @Test("handovers: who gave leadership back comes last, unless it is gone")

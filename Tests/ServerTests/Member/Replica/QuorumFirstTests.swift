@@ -25,7 +25,7 @@ import TestSupport
             _ = cluster.ask(leader, .readIndex, within: 0)
         }
         cluster.run(milliseconds: 100)
-        let fastest = try #require(cluster[leader].replica.writeQuorum.fastest.first)
+        let fastest = try #require(cluster[leader].replica.sender.writeQuorum.fastest.first)
         (self.cluster, self.leader) = (cluster, leader)
         fast = try #require(cluster.ids.firstIndex(of: fastest.rawValue))
         spare = 3 - leader - fast
@@ -86,9 +86,9 @@ import TestSupport
         cluster.settle()
         #expect(isAnswered(ticket, on: spare))
         let end = Tick(milliseconds: cluster.now + 500)
-        #expect(cluster[leader].replica.delayedResponses.isDue(now: end))
+        #expect(cluster[leader].replica.sender.delayedResponses.isDue(now: end))
         cluster.run(milliseconds: 500)
-        #expect(!cluster[leader].replica.delayedResponses.isDue(now: end))
+        #expect(!cluster[leader].replica.sender.delayedResponses.isDue(now: end))
         #expect(cluster[spare].output.outcomes.count { $0.ticket == ticket } == 1)
     }
 

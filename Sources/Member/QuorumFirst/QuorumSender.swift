@@ -1,16 +1,29 @@
-// Replica+QuorumFirst.swift: an isolated request involves only a quorum, and other followers catch up cheaply.
-// Belongs here: which messages and saves may wait. Never here: the choice of followers (QuorumFirst.swift).
+// QuorumSender.swift: sends Raft messages so that an isolated request involves only a quorum.
+// Belongs here: which messages and responses may wait. Never here: the choice of followers (QuorumFirst.swift), delayed
+// saves (LogSaver.swift).
 // Source: Replication.md, "Isolated requests".
 
 internal import Etcd
 internal import Raft
-internal import Storage
 
-extension Replica {
-    // MARK: the leader
+/// Owns the messages and responses that a leader holds back.
+final class QuorumSender: ReplicaPart {
+    let context: ReplicaContext
+    private let responder: Responder
+    private let forwarder: Forwarder
+    /// The followers that a leader asks first to persist an entry, and to confirm a read.
+    private(set) var writeQuorum = QuorumFirst()
+    private(set) var readQuorum = QuorumFirst()
+    private(set) var delayedResponses = DelayedResponses()
+
+    init(_ context: ReplicaContext, responder: Responder, forwarder: Forwarder) {
+        self.context = context
+        self.responder = responder
+        self.forwarder = forwarder
+    }
 
     /// Holds the appends of a small batch for the followers that its commit does not need.
-    func holdSpareAppends(in effects: inout Effects) {
+    func holdSpareAppends(in effects: inout Effects, of pipeline: BatchPipeline) {
         guard pipeline.count == 1, pipeline.responseCounts[0] <= ReplicaLimits.isolatedRequestsMax,
             pipeline.byteCount <= ReplicaLimits.isolatedBytesMax, effects.append.count == 1,
             effects.membership == nil
@@ -46,6 +59,9 @@ extension Replica {
         }
     }
 
+    /// Drops the held heartbeats of a read round that is confirmed.
+    func noteReadConfirmed() { readQuorum.dropHeld() }
+
     /// Sends a message, after any held append that must precede it.
     ///
     /// A held entry and the notice of its commit become one message.
@@ -71,11 +87,11 @@ extension Replica {
             response.mayHaveChangedState, response.byteCount <= DelayedResponses.responseBytesMax,
             case .member(let member, let sequence) = response.origin,
             case .outcome(.message(let bytes)) = response.content,
-            forwards.supportsReceipts(member),
+            forwarder.table.supportsReceipts(member),
             // A response may have to announce a read round.
             node.quietRound == .zero, !batch.changesMembers
         else { return false }
-        checkResponse(dependingOn: batch.index)
+        responder.checkResponse(dependingOn: batch.index)
         delayedResponses.add(
             ForwardedResponse(sequence: sequence, index: status.applied, content: .message(bytes)),
             to: member, now: now)
@@ -89,12 +105,12 @@ extension Replica {
     }
 
     /// Drops the held messages of a leader that steps down, and sends its delayed responses.
-    func endQuorumFirst() {
+    func stopLeading() {
         (writeQuorum, readQuorum) = (QuorumFirst(), QuorumFirst())
         sendDelayedResponses()
     }
 
-    /// Sends the held messages and starts the delayed saves whose time is up.
+    /// Sends the held messages and the delayed responses whose time is up.
     func releaseOverdue() {
         for message in writeQuorum.takeOverdue(now: now) + readQuorum.takeOverdue(now: now) {
             #if SIMULATION
@@ -107,26 +123,6 @@ extension Replica {
             output.send(message)
         }
         if delayedResponses.isDue(now: now) { sendDelayedResponses() }
-        if let end = saves.delayedUntil, end <= now { startDelayedSaves() }
-    }
-
-    // MARK: a follower
-
-    /// Whether a save has only committed entries, which are durable on a quorum, so that it can share a later fsync.
-    ///
-    /// A learner never delays, because its promotion waits for its acknowledgments.
-    func mayDelaySave(_ effects: Effects, byteCount: Int) -> Bool {
-        settings.quorumFirstMilliseconds > 0 && effects.append.count == 1
-            && node.last.index <= node.commit && effects.truncateAfter == nil
-            && effects.leadership == nil && effects.membership == nil
-            && saves.count < ReplicaLimits.delayedSavesMax
-            && saves.byteCount + byteCount
-                <= min(ReplicaLimits.isolatedBytesMax, saves.bytesMax / 2)
-            && node.voters.contains(node.id)
-    }
-
-    func startDelayedSaves() {
-        if saves.delayedUntil.take() != nil { log.expedite() }
     }
 }
 

@@ -1,6 +1,6 @@
 // DesiredMembership.swift: which members should vote and which should leave under automatic membership.
 // Belongs here: the promotion and removal rules. Never here: whether a change is safe now (ReconfigurationRules.swift),
-// executing it (Replica+ScaleDown.swift).
+// executing it (MemberTracker+ScaleDown.swift).
 //
 // A member is never removed for being unresponsive, missing from DNS or told to stop: all of these also happen in a
 // partition or a rolling update. Only members outside the desired cluster size are removed.

@@ -1,34 +1,24 @@
-// Replica+Corruption.swift: handles and repairs corrupt and unreadable pages.
-// Belongs here: how a member reacts to corruption of its own database. Never here: detecting it (Storage,
-// CheckpointWork.swift), fetching pages (SnapshotExchange.swift).
+// CorruptionMonitor.swift: records corrupt and unreadable pages, and asks other members for copies.
+// Belongs here: what counts as corruption, and whom to ask. Never here: what else the member does about it
+// (Replica+Corruption.swift).
 // Source: Replication.md, "Corruption and repair".
-//
-//   detected --(leader)--> transfers leadership
-//   detected --> fetches these pages --> continues, or restarts if it was stalled
-//                  \--(the chosen member lacks that version)--> fetches a snapshot with them --> restarts
-//                  \--(the transfer fails)--> tries the next member
-//   detected --(a page was only unreadable, and a later read succeeds)--> continues, or restarts if it was stalled
-//   detected --(single-node cluster, a checksum is wrong)--> alarm CORRUPT
-//   detected --(single-node cluster, a committed entry cannot be applied)--> exits rather than serve stale data
-//
-// The alarm CORRUPT blocks all writes in the cluster (Rules.md M4), so it is not raised if other members have the data.
-// Only this member is then affected: /readyz fails, a metric and the log report the corruption, and the member serves
-// no corrupt data. The repair clears all of these.
-//
-// Each entry's page changes carry the hash of the whole database, which a member compares with its own. A database that
-// differs although its pages match their checksums is not corrupt: it has another history, and may be the only copy.
 
 package import Calls
 internal import Etcd
 internal import Raft
 package import Storage
 
-extension Replica {
-    /// The known corruption in the database, until it is repaired or the process restarts with a good copy.
-    var corruption: Corruption? { repair.corruption }
+/// Owns what is known about the corruption of this member's database.
+final class CorruptionMonitor: ReplicaPart {
+    let context: ReplicaContext
+    private(set) var repair = Repair()
+
+    init(_ context: ReplicaContext) {
+        self.context = context
+    }
 
     /// Records corruption, so that the next `repairIfDue` acts on it.
-    package func noteCorruption(_ more: Corruption, because error: StorageError) {
+    func noteCorruption(_ more: Corruption, because error: StorageError) {
         let isProven = if case .unreadablePage = error { false } else { true }
         guard repair.add(more, isProven: isProven, now: now) else { return }
         status.hasLocalCorruption = true
@@ -44,42 +34,31 @@ extension Replica {
 
     /// The status of a request that needed a bad page; call `checkForCorruption` first, because SQLite hides the cause.
     func badPageStatus(_ error: StorageError) -> RPCStatus {
-        corruption != nil && !repair.isProven ? error.unavailableStatus : EtcdError.corrupt.status
+        repair.corruption != nil && !repair.isProven
+            ? error.unavailableStatus : EtcdError.corrupt.status
     }
 
-    func repairIfDue() {
-        guard let corruption = repair.takeDue(now: now, pause: settings.electionTimeoutMilliseconds)
-        else { return }
-        guard !isOnlyMember else {
-            if repair.isProven { background.raiseCorrupt() }
-            return
-        }
-        if node.role == .leader {
-            transferLeadershipToBest(reason: "this member's database is corrupt")
-        }
-        // Do not wait for the transfer: the next leader may be corrupt too, and hand leadership back to this member.
+    /// Returns the corruption if an attempt to repair it is due.
+    func takeDueRepair() -> Corruption? {
+        repair.takeDue(now: now, pause: settings.electionTimeoutMilliseconds)
+    }
+
+    /// Asks the next member in turn for its copies of the corrupt pages.
+    func requestRepair(of corruption: Corruption) {
         guard let other = repair.source(among: repairSources) else { return }
         if output.repair(corruption, from: other) { repair.noteAttempt() }
     }
 
-    /// Handles pages that were repaired with another member's copies, or have become readable again.
-    ///
-    /// - Parameter remaining: further corrupt pages that were found and not repaired.
-    package func pagesRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) {
+    /// Records repaired pages; returns true if no corruption remains.
+    func markRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) -> Bool {
         // Collect earlier read failures first, or they would later mark the repaired pages as corrupt again.
         checkForCorruption()
-        guard repair.markRepaired(pages, remaining: remaining) else { return }
+        guard repair.markRepaired(pages, remaining: remaining) else { return false }
         status.hasLocalCorruption = false
-        // Restart if the corruption prevented loading the membership, applying entries or opening the tip.
-        let needsRestart =
-            repair.isStalled || node.membership.members.isEmpty
-            || (node.role == .leader && tip == nil)
-        output.report(.repaired(restarts: needsRestart))
-        guard !needsRestart, !publishedMembers.isKnown else { return }
-        guarded { () throws(StorageError) in try reloadMembers() }
+        return true
     }
 
-    private var isOnlyMember: Bool { node.membership.members == [node.id] }
+    var isOnlyMember: Bool { node.membership.members == [node.id] }
 
     /// The peers to repair from: the leader first, then the others, in case the leader's copy is corrupt too.
     ///
@@ -93,7 +72,7 @@ extension Replica {
         return [leader] + others.filter { $0 != leader }
     }
 
-    /// Applies an entry; on corruption, returns false and stops applying entries until the repair.
+    /// Applies an entry unless the tip has it; on corruption, returns false and applies no more until the repair.
     ///
     /// - Throws: storage errors other than corruption. A single-node cluster throws on corruption too: it cannot lead
     ///   without applying the entry, so it would raise no alarm, accept no writes, and serve stale reads. An entry that
@@ -101,7 +80,7 @@ extension Replica {
     func applyUnlessCorrupt(_ entry: Entry) throws(StorageError) -> Bool {
         guard !repair.isStalled else { return false }
         do throws(StorageError) {
-            try apply(entry)
+            if entry.id.index > pages.tipState.logIndex { try pages.apply(entry) }
             return true
         } catch {
             guard let more = Corruption(error) else { throw error }

@@ -1,4 +1,4 @@
-// Replica+ScaleDown.swift: the leader removes members outside the desired cluster size.
+// MemberTracker+ScaleDown.swift: decides when the leader removes members outside the desired cluster size.
 // Belongs here: when a removal is possible. Never here: choosing the members (DesiredMembership.swift), the change
 // (Executor+Cluster).
 
@@ -6,24 +6,30 @@ internal import Etcd
 internal import Raft
 internal import Storage
 
-extension Replica {
-    /// Removes the next member beyond the desired cluster size, once the remaining members no longer need it.
-    func removeSurplusMember() {
-        guard settings.hasAutomaticMembership, mayChangeMembers else { return }
+extension MemberTracker {
+    enum ScaleDownStep {
+        case remove(MemberID)
+        /// The leader itself has to leave, so its successor will remove it.
+        case transferLeadership(to: MemberID)
+    }
+
+    /// How to remove the next member beyond the desired cluster size; nil while the remaining members need it.
+    func nextScaleDownStep() -> ScaleDownStep? {
+        guard settings.hasAutomaticMembership else { return nil }
         let own = settings.identity.member
         let view = clusterView
-        let others = publishedMembers.rows.map(\.member).filter { $0 != own }
+        let others = published.rows.map(\.member).filter { $0 != own }
         let down = others.filter { view.contact(with: $0) == .none }
         let responsive = others.filter { view.contact(with: $0).isResponsive }
-        var next = publishedMembers.desiredMembership.nextToRemove(
+        var next = published.desiredMembership.nextToRemove(
             down: down, responsive: responsive)
         #if SIMULATION
             if ServerBug.silentRemoved.isPlanted {
-                next = publishedMembers.rows.first { down.contains($0.member) }
+                next = published.rows.first { down.contains($0.member) }
             }
         #endif
-        guard let leaving = next else { return }
-        let voters = publishedMembers.rows.filter { $0.role == .voter }
+        guard let leaving = next else { return nil }
+        let voters = published.rows.filter { $0.role == .voter }
         let staying = voters.filter { $0.member != leaving.member }
         // Wait until every connected voter that stays has caught up: it may need entries from the leaving member.
         let isReady = staying.allSatisfy { row in
@@ -34,24 +40,17 @@ extension Replica {
         let isResponsive = { (row: MemberRow) in
             row.member == own || self.node.isResponsive(row.member)
         }
-        guard isReady, staying.count(where: isResponsive) > staying.count / 2 else { return }
+        guard isReady, staying.count(where: isResponsive) > staying.count / 2 else { return nil }
         guard leaving.member != own else {
             let successor = staying.first { view.contact(with: $0.member) == .steady }
-            guard let successor, !transfers.isInProgress else { return }
-            return beginTransfer(
-                to: successor.member, for: [],
-                reason: "this member is outside the desired cluster size"
-            )
+            return successor.map { .transferLeadership(to: $0.member) }
         }
         do throws(EtcdError) {
-            try ReconfigurationRules(members: publishedMembers.rows, view: view, ownID: own)
+            try ReconfigurationRules(members: published.rows, view: view, ownID: own)
                 .checkRemoving(leaving.member)
         } catch {
-            return
+            return nil
         }
-        queue(
-            ReplicaRequest(
-                origin: .replica, body: .memberRemove(.with { $0.id = leaving.id }), byteCount: 64,
-                principal: .member))
+        return .remove(leaving.member)
     }
 }

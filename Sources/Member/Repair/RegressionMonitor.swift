@@ -1,12 +1,22 @@
-// Replica+Regression.swift: handles a log, local or a peer's, that has lost acknowledged entries.
+// RegressionMonitor.swift: handles a log, local or a peer's, that has lost acknowledged entries.
 // Belongs here: collecting evidence and reporting results. Never here: the decision (LogRegression.swift).
 
 internal import Raft
 
-extension Replica {
+/// Owns what is known about entries that members acknowledged and then lost.
+final class RegressionMonitor: ReplicaPart {
+    let context: ReplicaContext
+    private var regression = LogRegression()
+
+    init(_ context: ReplicaContext) {
+        self.context = context
+    }
+
     /// Detects lost entries by comparing the last index that a connecting member reports with what it acknowledged.
+    ///
+    /// Call this only on a leader that has committed an entry of its term.
     func peerReportedLog(_ member: MemberID, lastIndex: LogIndex) {
-        guard hasCommittedInTerm,
+        guard
             let found = regression.check(
                 member, endsAt: lastIndex, committed: EntryID(term: node.term, index: node.commit))
         else { return }
@@ -16,7 +26,9 @@ extension Replica {
     }
 
     /// Notes what a message reveals about lost entries; returns false for a vote message that Raft must not see.
-    func admitsAfterRegressionCheck(_ message: Message, stamp: SenderStamp?) -> Bool {
+    ///
+    /// - Parameter termStart: the first index of this member's term as leader; nil on a follower.
+    func admits(_ message: Message, stamp: SenderStamp?, termStart: LogIndex?) -> Bool {
         if let entry = stamp?.lostThrough, entry != .zero,
             regression.learn(lostThrough: entry, ownLast: node.last)
         {
@@ -26,7 +38,7 @@ extension Replica {
         }
         switch message.body {
         case .appendAccepted(let match):
-            guard let start = role.leadership?.termStart, message.term == node.term,
+            guard let start = termStart, message.term == node.term,
                 start <= match, match <= node.last.index
             else { break }
             let entry = EntryID(term: message.term, index: match)
@@ -38,5 +50,11 @@ extension Replica {
         default: break
         }
         return true
+    }
+
+    /// Forgets the members that were removed.
+    func keepOnly(_ members: [MemberID]) {
+        regression.keep(only: members)
+        status.note(lost: regression.lost)
     }
 }

@@ -1,5 +1,5 @@
 // PublishedMembers.swift: the member table as of the last published state, and what is known about each peer.
-// Belongs here: storing that. Never here: acting on it (Replica+Membership.swift), the set of voters (Raft).
+// Belongs here: storing that. Never here: acting on it (MemberTracker.swift), the set of voters (Raft).
 // Source: Rules.md K5, K6, K9.
 
 internal import Raft

@@ -1,5 +1,5 @@
 // FollowerState.swift: tracks what a follower could not accept from its leader.
-// Belongs here: refused entries and snapshots. Never here: capacity limits (Replica+Space.swift), how long a follower
+// Belongs here: refused entries and snapshots. Never here: capacity limits (AppendAdmission.swift), how long a follower
 // may lack committed entries (StallDetector.swift).
 
 internal import Raft

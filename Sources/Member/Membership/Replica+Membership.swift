@@ -1,0 +1,119 @@
+// Replica+Membership.swift: the replica's handling of cluster membership.
+// Belongs here: reacting to membership changes. Never here: request validation (Executor+Cluster.swift), the
+// reconfiguration protocol (Raft).
+// Source: Raft paper §6, thesis §4.2; Rules.md K5, K9. The table `member` and Raft's configuration change in one entry,
+// so they can't differ.
+
+internal import Etcd
+package import Raft
+package import Storage
+
+extension Replica {
+    /// Publishes the recovered state at startup.
+    func publishRecoveredState() throws(StorageError) {
+        publisher.adoptCommittedRevision()
+        publisher.publishStatus()
+        status.committed = node.commit
+        status.isLearner = node.membership.learners.contains(node.id)
+        try members.reload()
+    }
+
+    /// Handles a change of Raft's configuration, committed or not.
+    func noteMembership(_ membership: Membership) {
+        resources.keepOnly(membership.members)
+        status.isLearner = membership.learners.contains(node.id)
+        regression.keepOnly(membership.members)
+        if status.leadsAsSoleVoter, membership.voters != [node.id] {
+            tip?.executor.leases.unshareAll()
+            status.leadsAsSoleVoter = false
+        }
+    }
+
+    package func connected(_ member: MemberID) {
+        members.connected(member)
+    }
+
+    /// Records that a member's Raft connection broke, which hints to Raft that the member has failed.
+    package func disconnected(_ member: MemberID) {
+        members.disconnected(member)
+        stepOrStop(.peerDisconnected(member))
+    }
+
+    /// Lets Raft campaign as if the leader's connection had broken.
+    ///
+    /// An outage can delay the notice until that member leads again, so it counts only in its own term.
+    func steppedDown(_ member: MemberID, in term: Term) {
+        guard term == node.term else { return }
+        stepOrStop(.peerDisconnected(member))
+    }
+
+    /// Whether a membership change can be proposed now.
+    var mayChangeMembers: Bool {
+        #if SIMULATION
+            // The planted bug allows a change while another is uncommitted, and disables the same check in Raft.
+            if RaftBug.planted == .changeUnderway { return hasCommittedInTerm }
+        #endif
+        return hasCommittedInTerm && node.commit >= node.membershipIndex
+    }
+
+    /// Whether this member leads and has committed an entry of its term, and therefore all earlier entries.
+    var hasCommittedInTerm: Bool {
+        guard let start = leadership?.termStart else { return false }
+        return node.commit >= start
+    }
+
+    /// Proposes a batch that changed the member table, together with the matching Raft configuration.
+    func proposeMembers(_ payload: [UInt8], _ rows: [MemberRow]) -> Effects {
+        let next = node.membership.next(toward: Membership(rows))
+        precondition(!next.isJoint, "one request changed more than one voter: \(rows)")
+        return raft.step(.proposeMembership(next, payload: payload))
+    }
+
+    /// Persists this member's name and client URLs if the member table has different ones (K9).
+    func publishSelf() {
+        guard members.beginPublishing() else { return }
+        let request = PublishMemberRequest.with {
+            ($0.id, $0.name) = (settings.identity.member.rawValue, settings.member.name)
+            $0.clientURLs = settings.member.clientURLs
+        }
+        queueOwn(.publishMember(request), byteCount: 256)
+    }
+
+    /// Starts the promotion of a learner and the removal of a surplus member, if they are due.
+    func adjustMembers() {
+        guard mayChangeMembers else { return }
+        if let learner = members.learnerToPromote() {
+            queueOwn(.memberPromote(.with { $0.id = learner.rawValue }), byteCount: 64)
+        }
+        switch members.nextScaleDownStep() {
+        case .remove(let member):
+            queueOwn(.memberRemove(.with { $0.id = member.rawValue }), byteCount: 64)
+        case .transferLeadership(let successor) where !transfer.isInProgress:
+            stepOrStop(
+                transfer.begin(
+                    to: successor, reason: "this member is outside the desired cluster size"))
+        case .transferLeadership, nil: break
+        }
+    }
+
+    private func queueOwn(_ body: ReplicaRequest.Body, byteCount: Int) {
+        queue(
+            ReplicaRequest(origin: .replica, body: body, byteCount: byteCount, principal: .member))
+    }
+}
+
+extension MemberRow {
+    /// Returns whether this row already has the name and client URLs that `member` publishes at startup (K9).
+    package func isPublished(as member: MemberRow) -> Bool {
+        name == member.name && clientURLs == member.clientURLs
+    }
+}
+
+extension Membership {
+    /// Creates the Raft configuration that corresponds to the member table.
+    init(_ rows: [MemberRow]) {
+        self.init(
+            voters: rows.filter { !$0.isLearner }.map(\.member),
+            learners: rows.filter(\.isLearner).map(\.member))
+    }
+}

@@ -1,0 +1,111 @@
+// ReplicaContext.swift: what all parts of the replica may read, and the only type that may change it.
+// Belongs here: access to the Raft node and the time. Never here: performing effects (Replica+Effects.swift).
+
+internal import Raft
+internal import Storage
+
+/// The dependencies that the replica shares with its parts, and a read-only view of Raft and the time.
+final class ReplicaContext {
+    let settings: ReplicaSettings
+    let log: LogStore
+    let pages: PageStore
+    let status: SharedStatus
+    let output: any ReplicaOutput
+    /// The replica's own reader of the committed state.
+    let store: LoopStore
+    fileprivate(set) var node: RaftNode
+    fileprivate(set) var now = Tick(milliseconds: 0)
+
+    init(
+        settings: ReplicaSettings, node: RaftNode, log: LogStore, pages: PageStore,
+        status: SharedStatus, output: any ReplicaOutput
+    ) {
+        self.settings = settings
+        self.node = node
+        self.log = log
+        self.pages = pages
+        self.status = status
+        self.output = output
+        store = LoopStore(pages: pages) { _ in }
+    }
+}
+
+/// A type that owns one piece of the replica's state.
+///
+/// A part changes only its own state and calls only the parts that its initializer takes. It has no reference to the
+/// `Replica` or the `RaftDriver`, so it cannot step Raft, and no call to it reenters the replica. It returns whatever
+/// must happen next, such as the requests to queue again.
+protocol ReplicaPart: AnyObject {
+    var context: ReplicaContext { get }
+}
+
+extension ReplicaPart {
+    // A getter would copy these two large values.
+    var node: RaftNode { @inline(__always) _read { yield context.node } }
+    var settings: ReplicaSettings { @inline(__always) _read { yield context.settings } }
+
+    var now: Tick { context.now }
+    var log: LogStore { context.log }
+    var pages: PageStore { context.pages }
+    var store: LoopStore { context.store }
+    var status: SharedStatus { context.status }
+    var output: any ReplicaOutput { context.output }
+
+    /// When a request that arrives now times out.
+    var requestDeadline: Tick { now.advanced(milliseconds: settings.requestTimeoutMilliseconds) }
+
+    /// Whether this member leads a cluster that has no other voters or learners.
+    var leadsAlone: Bool { status.leadsAsSoleVoter && node.membership.learners.isEmpty }
+}
+
+/// Advances the Raft node and the time; only the `Replica` has it, and must perform the effects of each step.
+final class RaftDriver: ReplicaPart {
+    let context: ReplicaContext
+    private var ticks: RaftTicker
+    /// Whether this initial member still waits for a quorum to confirm the bootstrap, and so takes no part in Raft.
+    private(set) var awaitsBootstrapQuorum: Bool
+
+    init(_ context: ReplicaContext) {
+        self.context = context
+        awaitsBootstrapQuorum = context.settings.isUnconfirmedInitialMember
+        ticks = RaftTicker(
+            milliseconds: context.settings.tickMilliseconds,
+            lateMilliseconds: context.settings.lateMilliseconds)
+    }
+
+    func start(now: Tick) {
+        context.now = now
+        ticks.start(now: now)
+    }
+
+    func confirmBootstrap() { awaitsBootstrapQuorum = false }
+
+    func setTime(_ now: Tick) { context.now = now }
+
+    func step(_ input: Input) -> Effects { context.node.step(input) }
+
+    /// Passes a measured round-trip time to the failure detector.
+    func noteRoundTrip(to member: MemberID, ticks: Double?) {
+        context.node.noteRoundTrip(to: member, ticks: ticks)
+    }
+
+    /// When the next tick that has an effect is due.
+    var nextTick: Tick { ticks.due(after: node.ticksUntilDue) }
+
+    /// A single node's ticks have no effect; skipping them lets an idle member sleep.
+    private var needsTicks: Bool { !leadsAlone && !awaitsBootstrapQuorum }
+
+    /// Processes the overdue ticks before the first one that would fire a timer.
+    func skipIdleTicks(until now: Tick) {
+        guard ticks.isDue(now: now), needsTicks else { return }
+        context.node.skip(ticks: ticks.skip(before: node.ticksUntilDue, now: now))
+    }
+
+    /// Runs the ticks that are due, and passes the effects of each to `perform`.
+    func runTicks(_ perform: (Effects) throws(StorageError) -> Void) throws(StorageError) {
+        ticks.dropMissedTicks(now: now)
+        while ticks.take(now: now) {
+            if needsTicks { try perform(step(.tick)) }
+        }
+    }
+}
