@@ -73,6 +73,15 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         case declareMembers
     }
 
+    /// The request kinds that a leader of an older release may not know.
+    ///
+    /// An unknown `Kind` makes that leader reject the whole frame. These are therefore sent as `leaseRevoke` with a
+    /// flag, and their messages have no field 1. An older leader ignores the flag and tries to revoke lease 0, which
+    /// never exists, so it rejects only this request.
+    enum ExtendedKind {
+        case v2, format, archive, standby
+    }
+
     package var sequence: UInt64 = 0
     var kind: UInt64 = 0
     package var message = Bytes()
@@ -83,17 +92,8 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var term: UInt64 = 0
     var round: UInt64 = 0
     var isLightlyLoaded = false
-    /// Whether the message is an API v2 command.
-    ///
-    /// It is sent with the kind `leaseRevoke`. Older releases ignore this flag and try to revoke lease 0, which never
-    /// exists, so they reject the request harmlessly.
-    var isV2 = false
-    /// Whether the message is a `FormatRequest`; it is sent as `leaseRevoke` for the same reason as a v2 command.
-    var isFormat = false
-    /// Whether the message is an `ArchiveRequest`; it is sent as `leaseRevoke` for the same reason as a v2 command.
-    var isArchive = false
-    /// Whether the message is a `StandbyRequest`, which is sent as `leaseRevoke` too.
-    var isStandby = false
+    /// If set, this replaces `kind`.
+    var extendedKind: ExtendedKind?
     var isFence = false
     var isRetry = false
     var isBurst = false
@@ -113,14 +113,14 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 7: term = try reader.uint64(field)
             case 8: round = try reader.uint64(field)
             case 9: isLightlyLoaded = try reader.bool(field)
-            case 10: isV2 = try reader.bool(field)
-            case 11: isFormat = try reader.bool(field)
+            case 10: if try reader.bool(field) { extendedKind = .v2 }
+            case 11: if try reader.bool(field) { extendedKind = .format }
             case 12: isFence = try reader.bool(field)
             case 13: isRetry = try reader.bool(field)
             case 14: isBurst = try reader.bool(field)
-            case 15: isArchive = try reader.bool(field)
+            case 15: if try reader.bool(field) { extendedKind = .archive }
             case 16: siblingCount = try reader.uint64(field)
-            case 17: isStandby = try reader.bool(field)
+            case 17: if try reader.bool(field) { extendedKind = .standby }
             default: try reader.skip(field)
             }
         }
@@ -136,14 +136,14 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.uint64(7, term)
         writer.uint64(8, round)
         writer.bool(9, isLightlyLoaded)
-        writer.bool(10, isV2)
-        writer.bool(11, isFormat)
+        writer.bool(10, extendedKind == .v2)
+        writer.bool(11, extendedKind == .format)
         writer.bool(12, isFence)
         writer.bool(13, isRetry)
         writer.bool(14, isBurst)
-        writer.bool(15, isArchive)
+        writer.bool(15, extendedKind == .archive)
         writer.uint64(16, siblingCount)
-        writer.bool(17, isStandby)
+        writer.bool(17, extendedKind == .standby)
     }
 }
 
@@ -186,25 +186,20 @@ extension ForwardedRequestFields {
             self.nonce = nonce
         case .declareMembers(let message): set(.declareMembers, message)
         case .auth(let command): set(command)
-        case .v2(let command):
-            set(.leaseRevoke, command)
-            isV2 = true
-        case .format(let message):
-            // Re-encode: the client's bytes may contain a field 1, which older releases would read as a lease ID.
-            (kind, self.message) = (Kind.leaseRevoke.rawValue, Bytes(message.encoded()))
-            isFormat = true
-        case .archive(let message):
-            (kind, self.message) = (Kind.leaseRevoke.rawValue, Bytes(message.encoded()))
-            isArchive = true
-        case .standby(let message): set(message)
-        case .follow: set(StandbyRequest.with { $0.action = .obsolete })
+        case .v2(let command): set(extended: .v2, command)
+        case .control(.format(let message)): set(extended: .format, message)
+        case .control(.archive(let message)): set(extended: .archive, message)
+        case .control(.standby(let message)): set(extended: .standby, message)
+        case .follow: set(extended: .standby, StandbyRequest.with { $0.action = .obsolete })
         case .loginUsed(let message): set(.loginUsed, message)
         case .moveLeader, .defragment, .readIndex, .subscribe: return nil
         }
     }
 
-    private mutating func set(_ request: StandbyRequest) {
-        (kind, message, isStandby) = (Kind.leaseRevoke.rawValue, Bytes(request.encoded()), true)
+    private mutating func set(extended kind: ExtendedKind, _ message: some WireMessage) {
+        (self.kind, extendedKind) = (Kind.leaseRevoke.rawValue, kind)
+        // Re-encode: the client's bytes may contain a field 1, which older releases would read as a lease ID.
+        self.message = Bytes(message.encoded())
     }
 
     private mutating func set(_ command: AuthCommand) {
@@ -245,12 +240,15 @@ extension ForwardedRequestFields {
 
     /// Decodes the body; throws `unknownKind` for a kind that only a newer release knows, or a decoding error.
     func body() throws(WireError) -> ReplicaRequest.Body {
-        if isV2 { return .v2(try V2Command(decoding: message.array)) }
-        if isFormat { return .format(try FormatRequest(decoding: message.array)) }
-        if isArchive { return .archive(try ArchiveRequest(decoding: message.array)) }
-        if isStandby { return .standby(try StandbyRequest(decoding: message.array)) }
-        guard let kind = Kind(rawValue: kind) else { throw .unknownKind(kind) }
         let bytes = message.array
+        switch extendedKind {
+        case .v2: return .v2(try V2Command(decoding: bytes))
+        case .format: return .control(.format(try FormatRequest(decoding: bytes)))
+        case .archive: return .control(.archive(try ArchiveRequest(decoding: bytes)))
+        case .standby: return .control(.standby(try StandbyRequest(decoding: bytes)))
+        case nil: break
+        }
+        guard let kind = Kind(rawValue: kind) else { throw .unknownKind(kind) }
         switch kind {
         case .put: return .put(try PutRequest(decoding: bytes))
         case .deleteRange: return .deleteRange(try DeleteRangeRequest(decoding: bytes))

@@ -115,12 +115,7 @@ package struct ReplicaRequest: Sendable {
         case loginUsed(LoginUsedRequest)
         /// A change of API v2's tree, with the client's login, which the leader checks.
         case v2(V2Command)
-        /// Asks for the cluster's format version, or changes it.
-        case format(FormatRequest)
-        /// Reads or changes the cluster's record of its backup archive.
-        case archive(ArchiveRequest)
-        /// Reads or changes the phase of a standby.
-        case standby(StandbyRequest)
+        case control(ControlRequest)
         /// Applies a change of a standby's source.
         indirect case follow(StandbyCommand)
         /// Starts online defragmentation if this member leads; no caller waits for it to finish.

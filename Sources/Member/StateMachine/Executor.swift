@@ -328,9 +328,7 @@ package final class Executor {
         case .declareMembers(let request): return try declareMembers(request)
         case .auth(let command): return try change(command)
         case .v2(let command): return try run(command, by: principal)
-        case .format(let request): return try format(request)
-        case .archive(let request): return try archive(request)
-        case .standby(let request): return try run(request)
+        case .control(let request): return try run(request)
         case .follow(let command): return try run(command)
         case .leaseKeepAlive, .leaseTimeToLive, .leaseLeases, .moveLeader, .loginUsed, .defragment,
             .readIndex, .subscribe:

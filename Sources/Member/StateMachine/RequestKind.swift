@@ -72,13 +72,9 @@ extension ReplicaRequest.Body {
             RequestKind(nil, [.logged, .highPriority, .members])
         case .auth(.login): RequestKind(.authenticate, .logged)
         case .auth(let command): RequestKind(command.method, [.logged, .highPriority])
-        case .format: RequestKind(.format, [.logged, .highPriority])
-        case .archive(let request):
-            RequestKind(request.action.isInternal ? nil : .archive, .logged)
-        case .standby(let request):
+        case .control(let request):
             RequestKind(
-                [.barrier, .obsolete].contains(request.action) ? nil : .standby,
-                [.logged, .highPriority])
+                request.method, request.isHighPriority ? [.logged, .highPriority] : .logged)
         case .follow: RequestKind(nil, [.logged, .highPriority])
         case .v2: RequestKind(nil, .logged)
         case .moveLeader: RequestKind(.moveLeader, .highPriority)

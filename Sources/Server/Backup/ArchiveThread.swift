@@ -245,7 +245,8 @@ final class ArchiveThread: @unchecked Sendable {
 
     private func submit(_ body: ArchiveRequest) {
         var request = [
-            ReplicaRequest(origin: .nobody, body: .archive(body), byteCount: body.encoded().count)
+            ReplicaRequest(
+                origin: .nobody, body: .control(.archive(body)), byteCount: body.encoded().count)
         ]
         inbox.add(&request)
     }

@@ -24,7 +24,8 @@ final class HistoryService {
         [
             .changes: MethodHandler(changes),
             .archive: MethodHandler(by: replicaClient) { (request: ArchiveRequest) in
-                .archive(ArchiveRequest(request.action.isInternal ? .read : request.action))
+                .control(
+                    .archive(ArchiveRequest(request.action.isInternal ? .read : request.action)))
             },
         ]
     }

@@ -28,10 +28,10 @@ final class MaintenanceService {
             .defragment: MethodHandler(defragment), .hash: MethodHandler(hash),
             .hashKV: MethodHandler(hashKV), .snapshot: MethodHandler(snapshot),
             .moveLeader: MethodHandler(moveLeader), .downgrade: MethodHandler(downgrade),
-            .format: MethodHandler(by: replicaClient) { .format($0) },
+            .format: MethodHandler(by: replicaClient) { .control(.format($0)) },
             .standby: MethodHandler(by: replicaClient) { (request: StandbyRequest) in
                 // A barrier needs no permission, so a client's counts as a read.
-                .standby(request.action == .barrier ? .empty : request)
+                .control(.standby(request.action == .barrier ? .empty : request))
             },
             .report: MethodHandler(report), .bundle: MethodHandler(bundle),
         ]

@@ -52,7 +52,7 @@ final class SourceBarrier {
             poll(for: response.record.barrier)
         }
         replicaClient.attempt(call) { () throws(CallFailure) in
-            try replicaClient.submit(call, .standby(.with { $0.action = .barrier }), 0)
+            try replicaClient.submit(call, .control(.standby(.with { $0.action = .barrier })), 0)
         }
     }
 

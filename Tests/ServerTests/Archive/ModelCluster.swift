@@ -193,7 +193,7 @@ final class ModelCluster {
         }
         let (reading, term) = (clocks.read(leader), world[leader].status.term.rawValue)
         if processes[leader].clockWatch.isCheckDue(reading, term: term, newest: { newest }) {
-            _ = world.ask(leader, .archive(ArchiveRequest(.checkClock)))
+            _ = world.ask(leader, .control(.archive(ArchiveRequest(.checkClock))))
         }
         for member in processes.indices {
             let record = try world[member].read { (reader, _) throws(StorageError) in
@@ -205,7 +205,7 @@ final class ModelCluster {
                 processes[member].monitor.noteWriting(
                     archiver.progress, completeAt: archiver.completeAt)
                 if let request = archiver.registration(replacing: record) {
-                    _ = world.ask(member, .archive(request))
+                    _ = world.ask(member, .control(.archive(request)))
                 }
             } else {
                 if let archiver, processes[member].hadTurn {

@@ -142,7 +142,8 @@ final class OperatorModel {
     }
 
     private func takeBase() throws {
-        _ = production.world.ask(production.leader, .archive(ArchiveRequest(.requestBase)))
+        _ = production.world.ask(
+            production.leader, .control(.archive(ArchiveRequest(.requestBase))))
         try pass(seconds: 12)
     }
 

@@ -22,7 +22,7 @@ import Testing
     }
 
     private func ask(_ rig: ReplicaRig, for version: UInt64) throws -> FormatResponse {
-        let outcome = rig.ask(.format(.with { $0.version = version }))
+        let outcome = rig.ask(.control(.format(.with { $0.version = version })))
         guard case .response(let bytes)? = outcome else {
             throw StorageError.busy(what: "\(outcome as Any)")
         }
@@ -148,13 +148,15 @@ import Testing
     @Test("a forwarded request is the revocation of lease 0 to a release that does not know it")
     func forwarded() throws {
         let request = ForwardedRequest(
-            sequence: 1, body: .format(.with { $0.version = 2 }), byteCount: 4,
+            sequence: 1, body: .control(.format(.with { $0.version = 2 })), byteCount: 4,
             encoded: [8, 5, 16, 2], principal: .anonymous, isLightlyLoaded: false)
         var fields = try ForwardedRequestFields(
             decoding: try #require(ForwardedRequestFields(request)).encoded())
-        guard case .format(let asked) = try fields.body() else { throw WireError.tooManyItems }
+        guard case .control(.format(let asked)) = try fields.body() else {
+            throw WireError.tooManyItems
+        }
         #expect(asked.version == 2)
-        fields.isFormat = false
+        fields.extendedKind = nil
         guard case .leaseRevoke(let revoked) = try fields.body() else {
             throw WireError.tooManyItems
         }

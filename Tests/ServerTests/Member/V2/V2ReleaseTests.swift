@@ -30,7 +30,7 @@ import Testing
         }
         #expect(received == Self.command())
         // What it does not know it passes over.
-        fields.isV2 = false
+        fields.extendedKind = nil
         guard case .leaseRevoke(let revoked) = try fields.body() else {
             Issue.record("an older release can't read it")
             return
