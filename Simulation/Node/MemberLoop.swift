@@ -65,7 +65,7 @@ final class MemberLoop: LoopEnvironment {
         if let process {
             limits.electionTimeoutMilliseconds = process.settings.electionTimeoutMilliseconds
         }
-        let context = LoopContext(
+        let context = ServiceContext(
             identity: dependencies.identity, limits: limits, status: dependencies.status,
             store: store,
             environment: self, loop: Int32(index), pages: dependencies.pages, memory: memory)

@@ -85,7 +85,7 @@ private struct CompactedRows {
 extension MemberProcess {
     /// Returns the encoded HashKV response; `isCompacted` hashes as if the store were compacted to `revision`.
     fileprivate func hashKV(
-        at revision: Int64, _ context: LoopContext, isCompacted: Bool = false
+        at revision: Int64, _ context: ServiceContext, isCompacted: Bool = false
     ) throws(StorageError) -> [UInt8] {
         try LoopStore(pages: store.pages) { _ in }.read {
             (reader, view) throws(StorageError) -> [UInt8] in

@@ -15,10 +15,10 @@ final class Gateway {
     private let calls: CallRunner
     private let environment: any LoopEnvironment
     private let messageBytesMax: Int
-    private let context: Services.LoopContext
+    private let context: ServiceContext
 
     /// - Parameter messageBytesMax: the maximum size of a request as protobuf, the same limit as for gRPC.
-    init(calls: CallRunner, context: Services.LoopContext, messageBytesMax: Int) {
+    init(calls: CallRunner, context: ServiceContext, messageBytesMax: Int) {
         self.calls = calls
         (self.context, environment) = (context, context.environment)
         self.messageBytesMax = messageBytesMax

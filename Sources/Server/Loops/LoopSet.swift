@@ -67,7 +67,7 @@ final class LoopServices {
         let (budget, loopCount) = (dependencies.memory.budget, dependencies.loopCount)
         store.longReadsMax = budget.longReadsMax(loops: loopCount)
         let memory = MemoryAccount(dependencies.memory.clients)
-        let context = LoopContext(
+        let context = ServiceContext(
             identity: dependencies.identity, limits: dependencies.limits,
             status: dependencies.status, store: store,
             environment: environment, loop: Int32(index), pages: dependencies.pages,

@@ -128,7 +128,7 @@ package final class HashOperation {
         return found == position
     }
 
-    func response(_ context: LoopContext) -> [UInt8] {
+    func response(_ context: ServiceContext) -> [UInt8] {
         var writer = ProtoWriter()
         writer.hashKVResponse(
             context.header(revision: state.revision), hash: checksum.value,

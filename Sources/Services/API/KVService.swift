@@ -10,7 +10,7 @@ internal import Storage
 
 /// Serves reads locally, and submits writes to the leader.
 final class KVService {
-    let context: LoopContext
+    let context: ServiceContext
     let replicaClient: ReplicaClient
     let leaderRequirement: LeaderRequirement
     private let auth: LoopAuth
@@ -20,7 +20,7 @@ final class KVService {
     private let barrier: SourceBarrier
 
     init(
-        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
+        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
         _ reads: LongReads,
         _ leaderRequirement: LeaderRequirement
     ) {

@@ -8,14 +8,14 @@ internal import Member
 
 /// Tracks the open calls of one event loop that require a leader; confined to that loop.
 final class LeaderRequirement {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private let hub: WatchHub
     private var calls: [any ServiceCall] = []
     private var leaderlessSince: Tick?
     private var isCheckScheduled = false
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ hub: WatchHub) {
+    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ hub: WatchHub) {
         (self.context, self.replicaClient, self.hub) = (context, replicaClient, hub)
     }
 

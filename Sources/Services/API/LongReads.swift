@@ -12,7 +12,7 @@ internal import Storage
 
 /// The long reads of one event loop; confined to it.
 package final class LongReads {
-    let context: LoopContext
+    let context: ServiceContext
     let replicaClient: ReplicaClient
     let auth: LoopAuth
     let pacer: ReadPacer
@@ -20,7 +20,8 @@ package final class LongReads {
     private var counts = CountCache()
 
     init(
-        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer
+        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
+        _ pacer: ReadPacer
     ) {
         (self.context, self.replicaClient, self.auth, self.pacer) = (
             context, replicaClient, auth, pacer

@@ -9,13 +9,14 @@ internal import Raft
 internal import Storage
 
 final class MaintenanceService {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let reads: LongReads
 
     init(
-        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ reads: LongReads
+        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
+        _ reads: LongReads
     ) {
         (self.context, self.replicaClient, self.auth, self.reads) = (
             context, replicaClient, auth, reads

@@ -10,7 +10,7 @@ internal import Member
 final class ReadPacer {
     typealias Read = () throws(CallFailure) -> Void
 
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     /// The time spent on reads since the last step reset this counter, in milliseconds.
     private var busyMilliseconds: UInt64 = 0
@@ -21,7 +21,7 @@ final class ReadPacer {
     static let stepMilliseconds: UInt64 = 20
     private static let waitingReadBytes = 1 << 10
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient) {
+    init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
         (self.context, self.replicaClient) = (context, replicaClient)
     }
 

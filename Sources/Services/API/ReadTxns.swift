@@ -9,13 +9,13 @@ internal import Storage
 
 /// Executes the read-only transactions of one event loop.
 final class ReadTxns {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private var queue = ReadTxnQueue()
     private let allowance: ProcessorAllowance
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
         let environment = context.environment
         allowance = ProcessorAllowance(

@@ -8,7 +8,7 @@ internal import Member
 
 /// Sends one event loop's calls to the replica and delivers the responses; confined to that loop.
 package final class ReplicaClient {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let auth: LoopAuth
     /// Releases a call's work when the server ends the call; the transport reports only cancellations by clients.
     var onFailure: (any ServiceCall, CallWork) -> Void = { _, _ in }
@@ -26,7 +26,7 @@ package final class ReplicaClient {
     /// The memory that a waiting call takes in these tables and in the replica's queues.
     private static let waitingCallBytes = 1 << 10
 
-    init(_ context: LoopContext, _ auth: LoopAuth) {
+    init(_ context: ServiceContext, _ auth: LoopAuth) {
         self.context = context
         self.auth = auth
         table = CallTable(loop: context.loop)

@@ -8,7 +8,7 @@ package import Member
 
 /// Routes the calls of one event loop; confined to that loop.
 package final class RequestRouter {
-    package let context: LoopContext
+    package let context: ServiceContext
     let auth: LoopAuth
     package let replicaClient: ReplicaClient
     package let reads: LongReads
@@ -32,7 +32,7 @@ package final class RequestRouter {
     ])
     package private(set) lazy var v2 = V2Watches(router: self)
 
-    package init(context: LoopContext, watches hub: WatchHub) {
+    package init(context: ServiceContext, watches hub: WatchHub) {
         self.context = context
         auth = LoopAuth(
             settings: context.limits.auth, status: context.status, store: context.store,

@@ -18,13 +18,13 @@ final class SourceBarrier {
     private static let timeoutMilliseconds: UInt64 = 4000
     private static let waitingMax = 10_000
 
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     /// The reads of the barrier in flight, and those that wait for the next one.
     private var current: [Read] = []
     private var next: [Read] = []
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient) {
+    init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
         (self.context, self.replicaClient) = (context, replicaClient)
     }
 

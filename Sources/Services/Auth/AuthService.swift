@@ -9,13 +9,14 @@ internal import Member
 internal import Storage
 
 final class AuthService {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let pacer: ReadPacer
 
     init(
-        _ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ pacer: ReadPacer
+        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
+        _ pacer: ReadPacer
     ) {
         (self.context, self.replicaClient, self.auth, self.pacer) = (
             context, replicaClient, auth, pacer

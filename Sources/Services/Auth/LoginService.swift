@@ -13,12 +13,12 @@ internal import Storage
 
 /// Handles the logins of one event loop; confined to that loop.
 final class LoginService {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private var checks = PasswordChecks()
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
     }
 

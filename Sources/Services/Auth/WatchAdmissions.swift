@@ -11,13 +11,13 @@ internal import Member
 
 /// The unconfirmed watches of one service; confined to its event loop.
 final class WatchAdmissions {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private var newest: UInt64 = 0
     private var confirmed: UInt64 = 0
     private var isRequesting = false
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient) {
+    init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
         (self.context, self.replicaClient) = (context, replicaClient)
     }
 

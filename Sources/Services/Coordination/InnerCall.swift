@@ -66,7 +66,7 @@ final class InnerWatch: ServiceCall {
     private var onMessage: ((Result<[UInt8], RPCStatus>) -> Void)?
 
     init(
-        in outer: any ServiceCall, context: LoopContext,
+        in outer: any ServiceCall, context: ServiceContext,
         onMessage: @escaping (Result<[UInt8], RPCStatus>) -> Void
     ) {
         self.outer = outer

@@ -23,11 +23,11 @@ package final class QueryOperation {
 
 /// Serves the SQL queries of one event loop; confined to that loop.
 final class QueryService {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
     }
 

@@ -9,7 +9,7 @@ internal import Storage
 
 /// Polls for keys that are due to expire; confined to one event loop.
 package final class V2Ticker {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let reportLeader: (MemberID?) -> Void
     private var lastReadIndex: LogIndex = .zero
     private var term: Term = .zero

@@ -9,7 +9,7 @@ internal import Member
 internal import Storage
 
 final class WatchService {
-    private let context: LoopContext
+    private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
     private let admissions: WatchAdmissions
@@ -17,8 +17,9 @@ final class WatchService {
     private var reviewedAuthMark: AuthMark?
     let hub: WatchHub
 
-    init(_ context: LoopContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub)
-    {
+    init(
+        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub
+    ) {
         (self.context, self.replicaClient, self.auth, self.hub) = (
             context, replicaClient, auth, hub
         )

@@ -22,7 +22,7 @@ final class GuardedRig {
         let store = LoopStore(pages: rig.pages) { preconditionFailure("\($0)") }
         var limits = RouterLimits()
         limits.auth = auth
-        let context = LoopContext(
+        let context = ServiceContext(
             identity: ReplicaRig.identity, limits: limits, status: rig.status, store: store,
             environment: loop, loop: 0, pages: rig.pages)
         router = RequestRouter(

@@ -31,7 +31,7 @@ final class RouterRig {
         self.rig = rig
         let identity = rig.replica.settings.identity
         let store = LoopStore(pages: rig.pages) { Issue.record("\($0)") }
-        let context = LoopContext(
+        let context = ServiceContext(
             identity: identity, limits: limits, status: rig.status, store: store,
             environment: loop, loop: 0, pages: rig.pages, memory: MemoryAccount(memory))
         router = RequestRouter(

@@ -402,8 +402,8 @@ final class ReplicaRig {
         return try DecodedHashKV(decoding: bytes)
     }
 
-    private var context: Services.LoopContext {
-        Services.LoopContext(
+    private var context: ServiceContext {
+        ServiceContext(
             identity: Self.identity, limits: RouterLimits(), status: SharedStatus(),
             store: LoopStore(pages: store.pages) { _ in }, environment: NoEnvironment(), loop: 0,
             pages: store.pages)

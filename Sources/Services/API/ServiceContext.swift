@@ -1,4 +1,4 @@
-// LoopContext.swift: the state and settings that all services of one event loop share.
+// ServiceContext.swift: the state and settings that all services of one event loop share.
 // Belongs here: shared dependencies. Never here: waiting calls (ReplicaClient.swift), handlers (the services).
 
 package import Calls
@@ -8,7 +8,7 @@ package import Query
 internal import Raft
 package import Storage
 
-package final class LoopContext {
+package final class ServiceContext {
     package let identity: Identity
     package let limits: RouterLimits
     package let status: SharedStatus

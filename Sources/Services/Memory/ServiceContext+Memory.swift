@@ -1,11 +1,11 @@
-// LoopContext+Memory.swift: counts client requests against the memory budget, and reports those that do not fit.
+// ServiceContext+Memory.swift: counts client requests against the memory budget, and reports those that do not fit.
 // Belongs here: admission of a request. Never here: the thresholds (MemoryAccount.swift).
 
 package import Calls
 internal import Etcd
 internal import Member
 
-extension LoopContext {
+extension ServiceContext {
     /// Charges a request's memory to its call, or throws if it does not fit.
     ///
     /// A tiny request is not charged, because the fixed charge for every call covers it.
