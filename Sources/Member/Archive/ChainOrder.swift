@@ -73,11 +73,13 @@ extension [ArchiveChain] {
 
     /// The chains sorted by how many other chains supersede them, so that the heads come first.
     package var newestFirst: [ArchiveChain] {
-        map { chain in (chain: chain, successors: count { $0.supersedes(chain) }) }
-            .sorted {
-                $0.successors != $1.successors
-                    ? $0.successors < $1.successors : $0.chain.position > $1.chain.position
-            }.map(\.chain)
+        let ranked: [(chain: ArchiveChain, successors: Int)] = map { chain in
+            (chain, count { $0.supersedes(chain) })
+        }
+        return ranked.sorted { left, right in
+            if left.successors != right.successors { return left.successors < right.successors }
+            return left.chain.position > right.chain.position
+        }.map(\.chain)
     }
 
     /// The last revision of `chain` before another cluster wrote to it; nil if none is known to have done so.
