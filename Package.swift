@@ -13,7 +13,7 @@ let strict: [SwiftSetting] = [
 // The modules that the simulator runs. They exclude networking and logging, so a harness does not build those.
 let simulated: [Target.Dependency] = [
     "Raft", "Storage", "Calls", "Bolt", "Etcd", "Member", "Query", "Services", "Settings",
-    "Offline", "Formatting",
+    "Offline", "Formatting", "V2Store", "Backup",
 ]
 
 // The server's modules, for tests of its internals.
@@ -101,7 +101,8 @@ let package = Package(
             path: "Sources/Storage", swiftSettings: strict),
         // Clocks and threads, kept apart so that deterministic modules cannot use them.
         .target(
-            name: "Machine", dependencies: ["Storage", "CArguments"], path: "Sources/Machine",
+            name: "Machine", dependencies: ["Storage", "Formatting", "CArguments"],
+            path: "Sources/Machine",
             swiftSettings: strict),
         // The types of client calls and peer handshakes, shared by Transport and the request handlers.
         .target(name: "Calls", path: "Sources/Calls", swiftSettings: strict),
@@ -119,13 +120,18 @@ let package = Package(
             path: "Sources/Transport", swiftSettings: strict),
         .target(name: "Bolt", path: "Sources/Bolt", swiftSettings: strict),
         .target(
-            name: "Etcd", dependencies: ["Calls", "Formatting", "Storage", "COpenSSL"],
+            name: "Etcd", dependencies: ["Calls", "Formatting", "COpenSSL"],
             path: "Sources/Etcd",
             swiftSettings: strict),
+        // The tree, users and expiry of etcd's API v2.
+        .target(
+            name: "V2Store", dependencies: ["Storage", "Etcd", "Formatting"],
+            path: "Sources/V2Store", swiftSettings: strict),
         .target(
             name: "Member",
             dependencies: [
-                "Raft", "Storage", "Calls", "Etcd", "Bolt", "Formatting", "COpenSSL", "CCrypt",
+                "Raft", "Storage", "Calls", "Etcd", "Bolt", "Formatting", "V2Store", "COpenSSL",
+                "CCrypt",
                 .product(name: "DequeModule", package: "swift-collections"),
             ],
             path: "Sources/Member", swiftSettings: strict),
@@ -135,7 +141,7 @@ let package = Package(
             swiftSettings: strict),
         .target(
             name: "Services",
-            dependencies: ["Member", "Raft", "Storage", "Calls", "Etcd", "Query"],
+            dependencies: ["Member", "Raft", "Storage", "Calls", "Etcd", "Query", "V2Store"],
             path: "Sources/Services", swiftSettings: strict),
         .target(
             name: "Settings",
@@ -147,9 +153,17 @@ let package = Package(
             name: "Offline",
             dependencies: [
                 "Settings", "Member", "Machine", "Raft", "Storage", "Etcd", "Bolt", "CChecksum",
-                "CZlib", "CLZ4", "CSQLite", "Formatting",
+                "CZlib", "CLZ4", "CSQLite", "Formatting", "V2Store",
             ],
             path: "Sources/Offline", swiftSettings: strict),
+        // Writes scheduled snapshots and the archive, and rebuilds past states from them.
+        .target(
+            name: "Backup",
+            dependencies: [
+                "Offline", "Settings", "Member", "Machine", "Raft", "Storage", "Etcd", "Bolt",
+                "Formatting",
+            ],
+            path: "Sources/Backup", swiftSettings: strict),
         // Follows a source cluster. It is deterministic: the server and the tests supply time and connections.
         .target(
             name: "Standby",
@@ -167,7 +181,7 @@ let package = Package(
             dependencies: [
                 "Services", "Offline", "Settings", "Member", "Machine", "Raft", "Storage",
                 "Transport",
-                "Calls", "Query", "Formatting", "Diagnostics", "Standby",
+                "Calls", "Query", "Formatting", "Diagnostics", "Standby", "Backup", "V2Store",
                 "Etcd", "CMalloc", "CProcess", "CResolver", "CTimer",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "Logging", package: "swift-log"),
@@ -180,7 +194,7 @@ let package = Package(
             name: "Commands",
             dependencies: [
                 "Server", "Offline", "Settings", "Member", "Machine", "Storage", "Transport",
-                "Calls", "Query", "Etcd", "Formatting", "Diagnostics",
+                "Calls", "Query", "Etcd", "Formatting", "Diagnostics", "Backup",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),
@@ -298,7 +312,7 @@ if Context.environment["MARTLET_FUZZ"] != nil {
 if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
     let busy = [
         "Raft", "Storage", "Calls", "Etcd", "Bolt", "Member", "Services", "EtcdResponses",
-        "Simulation", "TestSupport", "Formatting",
+        "Simulation", "TestSupport", "Formatting", "V2Store", "Backup",
     ]
     for target in package.targets where busy.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
@@ -309,7 +323,7 @@ if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
 if Context.environment["MARTLET_UNIT"] == "core" {
     let kept = [
         "Raft", "RaftTests", "Storage", "StorageTests", "Machine", "TestSupport", "CSQLite", "CLZ4",
-        "CChecksum", "CFileSystem", "CArguments",
+        "CChecksum", "CFileSystem", "CArguments", "Formatting",
     ]
     package.products = []
     package.targets.removeAll { !kept.contains($0.name) }

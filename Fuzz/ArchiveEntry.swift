@@ -3,6 +3,7 @@
 // The first byte chooses the file: a segment, a part, a manifest or a name. The rest is its message, which gets a valid
 // checksum, because no mutation would keep one. A trap or a replay without end is the finding.
 
+@testable import Backup
 @testable import Etcd
 @testable import Member
 @testable import Storage

@@ -7,6 +7,7 @@ import Storage
 @testable import Etcd
 @testable import Member
 @testable import Query
+@testable import V2Store
 
 /// Stored only where the views do not look: in a user of API v3 and in a key of API v2.
 private let secret = "hidden-7f3a"

@@ -2,6 +2,7 @@
 // Belongs here: checking that every base (a copy of all pages) and log entry restores to a state that the cluster had,
 // and that the archive is complete at the end. Never here: writing the archive (MemberProcess+Archive.swift).
 
+@testable internal import Backup
 @testable import Member
 @testable import Storage
 

@@ -4,6 +4,7 @@
 
 import Storage
 
+@testable internal import Backup
 @testable import Member
 
 extension MemberProcess {

@@ -1,6 +1,7 @@
 // SimulatedBucket.swift: a bucket in memory that has outages, and finishes some uploads late.
 // Belongs here: objects and their faults. Never here: checking the archive (ArchiveChecker.swift).
 
+@testable internal import Backup
 @testable import Member
 
 /// The archive of one world.

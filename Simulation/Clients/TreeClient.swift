@@ -5,6 +5,7 @@
 @testable import Etcd
 @testable import Member
 @testable import Services
+@testable internal import V2Store
 
 /// One client, with one request at a time.
 final class TreeClient: SimulatedClient {

@@ -6,6 +6,7 @@ import Storage
 
 @testable import Member
 @testable import Services
+@testable internal import V2Store
 
 /// Polls all members, and records each change at the first poll that finds it on any of them.
 final class TreeRecorder: SimulatedClient {

@@ -4,6 +4,7 @@
 
 package import Lab
 
+@testable internal import Etcd
 @testable import Member
 @testable import Raft
 

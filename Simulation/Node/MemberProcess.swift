@@ -3,10 +3,12 @@
 // (MemberProcess+*.swift). Never here: server logic (Replica, RequestRouter).
 // Source: Server/Node/ServerNode.swift and ReplicaLoop.swift, which host a member on threads.
 
+@testable internal import Backup
 @testable import Calls
 import Raft
 import Storage
 
+@testable internal import Etcd
 @testable import Member
 @testable import Offline
 @testable import Services

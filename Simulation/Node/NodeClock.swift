@@ -2,6 +2,7 @@
 // Belongs here: the arithmetic. Never here: when a clock jumps (Faults/).
 // Invariant: like CLOCK_MONOTONIC, the clock never goes backward.
 
+@testable internal import Etcd
 @testable import Member
 
 struct NodeClock {

@@ -4,6 +4,7 @@
 
 import Raft
 
+@testable internal import Etcd
 @testable import Member
 
 extension World {

@@ -2,6 +2,7 @@
 // Belongs here: parsing arguments. Never here: what a command does (…Command.swift).
 // Source: the documentation of Go's flag package: -f v, --f v, --f=v, booleans without value.
 
+internal import Backup
 internal import Etcd
 internal import Machine
 internal import Member

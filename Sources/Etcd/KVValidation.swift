@@ -2,8 +2,6 @@
 // Belongs here: checks an event loop makes before a request is queued. Never here: checks against state (Executor).
 // Source: Rules.md R1, R12, P4, P6, T5-T7, W22 (KeyBounds is the only interpretation of range_end).
 
-package import Storage
-
 /// The key range that a request's key and range_end denote (R1, W22).
 package struct KeyBounds: Hashable, Sendable {
     package enum End: Hashable, Sendable {
@@ -36,23 +34,6 @@ package struct KeyBounds: Hashable, Sendable {
         case .single: key == start
         case .unbounded: !(key < start)
         case .before(let end): !(key < start) && key < end
-        }
-    }
-
-    /// Passes the bounds to `body` as the raw buffers that Storage expects.
-    @inline(__always)
-    package func withBounds<Result, Failure: Error>(
-        _ body: (UnsafeRawBufferPointer, RangeEnd) throws(Failure) -> Result
-    ) throws(Failure) -> Result {
-        try start.withUnsafeBytes { (key) throws(Failure) -> Result in
-            switch end {
-            case .single: return try body(key, .single)
-            case .unbounded: return try body(key, .unbounded)
-            case .before(let bytes):
-                return try bytes.withUnsafeBytes { (end) throws(Failure) -> Result in
-                    try body(key, .before(end))
-                }
-            }
         }
     }
 }

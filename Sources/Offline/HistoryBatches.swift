@@ -1,10 +1,10 @@
 // HistoryBatches.swift: writes a long key history in transactions of bounded size.
 // Belongs here: batching. Never here: reading changes (…Importer.swift), the destination (TableTarget.swift).
 
-internal import Storage
+package import Storage
 
 /// Writes many changes; confined to its thread.
-final class HistoryBatches {
+package final class HistoryBatches {
     private let tables: any TableTarget
     private let writer: HistoryWriter
     /// The number of changes and value bytes in the current transaction.
@@ -16,7 +16,7 @@ final class HistoryBatches {
     private static let changesMax = 4000
     private static let bytesMax = 8 << 20
 
-    init(_ tables: any TableTarget) throws(CommandError) {
+    package init(_ tables: any TableTarget) throws(CommandError) {
         self.tables = tables
         writer = try withStorageErrors(in: tables.path) { () throws(StorageError) in
             try HistoryWriter(connection: tables.openConnection())
@@ -25,7 +25,7 @@ final class HistoryBatches {
     }
 
     /// Writes one change, whose value has `byteCount` bytes.
-    func write(
+    package func write(
         _ byteCount: Int, _ change: (HistoryWriter) throws(StorageError) -> Void
     ) throws(CommandError) {
         if changes >= Self.changesMax || bytes >= Self.bytesMax {
@@ -39,7 +39,7 @@ final class HistoryBatches {
         count += 1
     }
 
-    func finish() throws(CommandError) {
+    package func finish() throws(CommandError) {
         try tables.commit()
     }
 }

@@ -8,7 +8,7 @@ internal import Storage
 
 /// An open file; closed on deinit.
 package final class InputFile: BoltSource {
-    let path: String
+    package let path: String
     /// The path under which the same content can be opened again.
     let reopeningPath: String
     /// Whether `reopeningPath` is a temporary name that this object must unlink.
@@ -29,7 +29,7 @@ package final class InputFile: BoltSource {
     ///   - descriptor: owned and closed by this object.
     ///   - path: the name used in messages.
     ///   - reopeningPath: the file's actual path; if it differs from `path`, it is temporary and is unlinked on deinit.
-    init(_ descriptor: Int32, of path: String, reopeningPath: String) throws(CommandError) {
+    package init(_ descriptor: Int32, of path: String, reopeningPath: String) throws(CommandError) {
         self.path = path
         self.reopeningPath = reopeningPath
         ownsName = reopeningPath != path

@@ -30,7 +30,7 @@ package final class MartletImage {
     }
 
     /// - Parameter opened: an existing connection, for a file that is already unlinked.
-    init(_ file: InputFile, connection opened: Connection?) throws(CommandError) {
+    package init(_ file: InputFile, connection opened: Connection?) throws(CommandError) {
         self.file = file
         let buffer = BoltBuffer(byteCount: 100)
         let header = UnsafeRawBufferPointer(buffer.prefix(100))

@@ -3,6 +3,7 @@
 
 internal import Member
 package import Storage
+internal import V2Store
 
 /// The destination of `martlet export --v2`.
 package enum V2Export {

@@ -1,6 +1,7 @@
 // Schedule.swift: when recurring work on the source is due.
 // Belongs here: the bound on its cost. Never here: the work (FollowSession.swift).
 
+internal import Etcd
 internal import Member
 
 /// Spaces work so that it takes at most a fixed share of the time, however large the source is.

@@ -16,7 +16,7 @@ enum Rules {
     static let deterministicFolders = [
         "Sources/Raft", "Sources/Storage", "Sources/Calls", "Sources/Bolt", "Sources/Etcd",
         "Sources/Member", "Sources/Query", "Sources/Services", "Sources/Formatting",
-        "Sources/Standby",
+        "Sources/Standby", "Sources/V2Store", "Sources/Backup/Archive",
         "Sources/Diagnostics", "Sources/Server/Gateway",
         "Simulation/World", "Simulation/Disk", "Simulation/Network",
         "Simulation/Node", "Simulation/Clients", "Simulation/Faults", "Simulation/Scenario",
@@ -157,6 +157,7 @@ enum Rules {
                     file.isBelow([
                         "Sources/Storage", "Sources/Calls", "Sources/Bolt", "Sources/Etcd",
                         "Sources/Member", "Sources/Services", "Sources/Diagnostics",
+                        "Sources/V2Store", "Sources/Backup/Archive",
                     ])
                 case _ where module.hasPrefix("NIO"):
                     !file.isBelow(["Sources/Transport", "Sources/Server", "Sources/Commands"])

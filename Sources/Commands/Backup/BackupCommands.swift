@@ -1,6 +1,7 @@
 // BackupCommands.swift: lists and verifies what a continuous backup can restore.
 // Belongs here: the output and the exit status. Never here: reading the archive (Offline/Archive).
 
+internal import Backup
 internal import Etcd
 internal import Formatting
 internal import Glibc

@@ -2,6 +2,7 @@
 // Belongs here: their requests, waiting and output. Never here: reading the archive (Offline/Archive).
 // Source: pgBackRest's commands "check" and "backup", for the guarantees that they give.
 
+internal import Backup
 internal import Calls
 internal import Diagnostics
 internal import Etcd

@@ -1,6 +1,7 @@
 // DiffCommand.swift: lists the keys that differ between two points in time.
 // Belongs here: the flags and the output. Never here: finding the states (HistorySession.swift).
 
+internal import Backup
 internal import Etcd
 internal import Formatting
 internal import Offline

@@ -1,6 +1,7 @@
 // HistoryCommand.swift: lists what changed under a prefix, and when.
 // Belongs here: reading the archive and the cluster in order. Never here: the output (HistoryListing.swift).
 
+internal import Backup
 internal import Etcd
 internal import Member
 internal import Offline

@@ -1,6 +1,7 @@
 // HistoryListing.swift: the output of `martlet history`.
 // Belongs here: grouping by second, and flagging mass deletions. Never here: reading changes (HistoryCommand.swift).
 
+internal import Backup
 internal import Etcd
 internal import Formatting
 internal import Offline

@@ -1,6 +1,7 @@
 // HistorySession.swift: finds a past state for `martlet history`, `diff` and `undo`.
 // Belongs here: choosing between the live history, the archive and a file. Never here: what is done with a state.
 
+internal import Backup
 internal import Calls
 internal import Etcd
 internal import Formatting

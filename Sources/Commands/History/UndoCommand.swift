@@ -2,6 +2,7 @@
 // Belongs here: flags, the confirmation prompt, and the exit status. Never here: choosing keys (UndoPlanner.swift), the
 // writes (UndoExecution.swift).
 
+internal import Backup
 internal import Etcd
 internal import Formatting
 internal import Member

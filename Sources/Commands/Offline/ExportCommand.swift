@@ -1,6 +1,7 @@
 // ExportCommand.swift: writes a snapshot file that etcdutl can restore, for a rollback to etcd.
 // Belongs here: finding the store. Never here: etcd's records (EtcdExporter.swift).
 
+internal import Backup
 internal import Etcd
 internal import Server
 internal import Member

@@ -2,6 +2,7 @@
 // Belongs here: the order of checks, the report. Never here: files (StoreBuilder), etcd's records (Migration/).
 // Source: etcdutl/README.md of etcd, SNAPSHOT RESTORE.
 
+internal import Backup
 internal import Etcd
 internal import Formatting
 internal import Member

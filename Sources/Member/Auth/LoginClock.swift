@@ -3,6 +3,8 @@
 // Source: Rules.md A4: a token expires a fixed time after its last use. Invariant: all logins have the same lifetime,
 // so the least recently used login expires first.
 
+internal import Etcd
+
 /// All logins (issued tokens), keyed by the token's digest, with their deadlines; kept on the leader only.
 struct LoginClock {
     private struct Login {

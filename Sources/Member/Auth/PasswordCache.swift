@@ -6,6 +6,7 @@
 // cannot be looked up without the password, does not outlive the process, and no longer matches once the stored hash
 // changes. Wrong passwords are never cached, so every wrong guess costs a full hash.
 
+package import Etcd
 internal import Synchronization
 
 /// Recently verified passwords; shared by all event loops.

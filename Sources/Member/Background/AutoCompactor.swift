@@ -2,6 +2,8 @@
 // Belongs here: etcd's two modes. Never here: compacting (Executor).
 // Source: Rules.md C6.
 
+internal import Etcd
+
 /// Implements `--auto-compaction-mode` and `--auto-compaction-retention`.
 ///
 /// Every member samples the revision continuously, so that a new leader continues its predecessor's schedule.

@@ -3,6 +3,7 @@
 // (BackgroundWork).
 // Why: the quota counts pages, so deleting many small values would otherwise not clear the NOSPACE alarm.
 
+internal import Etcd
 internal import Storage
 
 /// Runs defragmentation passes over the key tables after compactions; part of `BackgroundWork`.

@@ -2,6 +2,7 @@
 // Belongs here: the calculation. Never here: refusing requests (Executor), the alarm (BackgroundWork).
 // Source: Troubleshooting.md, "Disk full": a full disk refuses writes cleanly, before anything is half written.
 
+internal import Etcd
 package import Storage
 
 /// Polls the file system's free space; part of the replica loop.

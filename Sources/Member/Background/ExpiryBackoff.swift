@@ -2,6 +2,8 @@
 // Belongs here: the size of a step, and postponed leases. Never here: when expiry is due (BackgroundWork.swift).
 // Source: Rules.md L6.
 
+internal import Etcd
+
 /// The leader's backoff state after failed batches of lease expiries.
 struct ExpiryBackoff {
     /// The most key changes in one step (one revision) of an expiry; nil unless a batch of expiries has failed.

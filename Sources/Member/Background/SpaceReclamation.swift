@@ -2,6 +2,7 @@
 // Belongs here: how many pages stay free, the pace, and when the freelist is sorted. Never here: moving pages
 // (Storage's FreeSpace), what triggers a check (BackgroundWork).
 
+internal import Etcd
 internal import Storage
 
 /// Shrinks the database file in small steps, as part of `BackgroundWork`.

@@ -14,6 +14,7 @@
 internal import Calls
 package import Etcd
 package import Raft
+internal import V2Store
 
 package struct WireList<Element: WireMessage & Hashable>: WireMessage, Hashable {
     package var elements: [Element]

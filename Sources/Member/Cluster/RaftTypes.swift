@@ -21,7 +21,7 @@ extension MemberRow {
 
 extension StoreState {
     /// The index of the last entry that this state includes.
-    var logIndex: LogIndex { LogIndex(index) }
+    package var logIndex: LogIndex { LogIndex(index) }
 }
 
 extension PeerHello {

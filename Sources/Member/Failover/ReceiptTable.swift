@@ -3,6 +3,7 @@
 // Source: Replication.md, "Exactly-once forwarding". Losing receipts is safe: it makes an outcome unknown, never wrong.
 
 internal import DequeModule
+internal import Etcd
 internal import Raft
 
 /// The receipts of recent entries, which say which forwarded requests an entry holds and what their responses were.

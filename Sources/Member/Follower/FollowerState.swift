@@ -2,6 +2,7 @@
 // Belongs here: refused entries and snapshots. Never here: capacity limits (AppendAdmission.swift), how long a follower
 // may lack committed entries (StallDetector.swift).
 
+internal import Etcd
 internal import Raft
 
 /// State that exists only while the member is a follower.

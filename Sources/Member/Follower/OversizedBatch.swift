@@ -5,6 +5,7 @@
 // without it, it accepts a batch of up to `MemoryBudget.oversizedBatchBytes`. A large batch spans several entries that
 // commit one by one, so committing one of them proves too little: only a snapshot shows that the whole batch committed.
 
+internal import Etcd
 internal import Raft
 
 /// A batch that exceeds this member's memory budget, proposed by a leader that did not know that budget.

@@ -2,6 +2,7 @@
 // Belongs here: the rule. Never here: the causes of a stall (FollowerState.swift, Repair.swift), the effect on clients
 // (LeaderRequirement.swift).
 
+internal import Etcd
 internal import Raft
 
 /// Measures how long a blocked member has gone without applying an entry.

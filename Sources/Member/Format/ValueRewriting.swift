@@ -3,6 +3,7 @@
 // A large value is stored as a delta against a base, an earlier value of its key. A base is stale once its own version
 // has been compacted: the overwritten value then stays on disk until a pass replaces the base.
 
+internal import Etcd
 internal import Storage
 
 /// Part of `BackgroundWork`; kept across leader changes, so that frequent elections do not postpone the hourly pass.

@@ -2,6 +2,7 @@
 // Belongs here: the rule. Never here: ports (Server/Loops/ClientPorts.swift), what is served (Services/API).
 // Source: etcd serves once its member is ready, or after `--experimental-wait-cluster-ready-timeout`.
 
+package import Etcd
 package import Storage
 
 /// Tracks the conditions for serving clients; the owner must synchronize access.

@@ -3,6 +3,7 @@
 // CheckpointWork).
 // Source: Architecture.md, "Threads".
 
+internal import Etcd
 package import Storage
 
 #if SIMULATION

@@ -1,6 +1,8 @@
 // MemberHost.swift: what a member needs from its runtime environment, apart from the disk.
 // Belongs here: the protocol. Never here: implementations (the real one in Server/Node, a simulated one in Simulation).
 
+package import Etcd
+
 /// Provides a member with a clock, message delivery, scheduling and background work.
 package protocol MemberHost {
     /// The monotonic time.

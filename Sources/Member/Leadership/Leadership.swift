@@ -1,6 +1,7 @@
 // Leadership.swift: state that exists only while the member leads.
 // Belongs here: that state. Never here: batches (Replica+Batch.swift), who leads (Raft).
 
+internal import Etcd
 internal import Raft
 internal import Storage
 

@@ -2,6 +2,7 @@
 // Belongs here: the waiting callers and their order. Never here: reasons (Replica+Transfer.swift), the protocol
 // (Raft). Source: thesis §3.10; Rules.md M9.
 
+internal import Etcd
 internal import Raft
 
 /// The leadership transfer in progress, and the targets of earlier ones.

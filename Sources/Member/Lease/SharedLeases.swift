@@ -8,6 +8,7 @@
 // the replica misses no acknowledged renewal and never expires a lease early. Once a lease's deadline has passed, event
 // loops leave its keepalives to the replica.
 
+package import Etcd
 internal import Storage
 
 /// Lease state shared by the event loops and the replica; at most one entry per lease.

@@ -2,6 +2,7 @@
 // Belongs here: storing that. Never here: acting on it (MemberTracker.swift), the set of voters (Raft).
 // Source: Rules.md K5, K6, K9.
 
+internal import Etcd
 internal import Raft
 internal import Storage
 

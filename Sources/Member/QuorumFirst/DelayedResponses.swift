@@ -2,6 +2,7 @@
 // Belongs here: when they are sent after all. Never here: which responses wait (QuorumSender.swift).
 // Source: Replication.md, "Isolated requests".
 
+internal import Etcd
 internal import Raft
 
 /// Collects responses, so that many share a message; they matter only to a follower that has lost a receipt.

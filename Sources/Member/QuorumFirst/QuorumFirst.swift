@@ -2,6 +2,7 @@
 // Belongs here: the choice, and its timeout. Never here: which requests qualify (QuorumSender.swift).
 // Source: Replication.md, "Isolated requests".
 
+internal import Etcd
 internal import Raft
 
 /// Sends a leader's broadcast only to the fastest followers that complete a quorum.

@@ -1,6 +1,7 @@
 // Repair.swift: the known corruption in this member's database, and the progress of its repair.
 // Belongs here: that state, and which peer to ask next. Never here: reacting to corruption (Replica+Corruption.swift).
 
+internal import Etcd
 internal import Raft
 package import Storage
 

@@ -6,6 +6,7 @@
 //   add --> in flight --(its commit)----------------------------> takeCommitted --> responses
 //              \--(leadership lost)--> orphan --(the log decides)-> takeOrphans --> responses, or retries
 
+internal import Etcd
 internal import Raft
 internal import Storage
 

@@ -3,6 +3,7 @@
 // the alarm (BackgroundWork). A batch gets the decision at its start; `SharedStatus` shows only the local disk.
 // Source: Troubleshooting.md, "Disk full".
 
+internal import Etcd
 internal import Raft
 internal import Storage
 

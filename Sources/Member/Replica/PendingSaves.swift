@@ -2,6 +2,7 @@
 // Belongs here: their order, and detecting a slow local disk. Never here: writing (LogSaver.swift).
 // Source: Architecture.md, "Invariants", 2: a vote, a term or an acknowledgement leaves only after it is on disk.
 
+internal import Etcd
 internal import Raft
 internal import Storage
 

@@ -1,6 +1,8 @@
 // RaftTicker.swift: schedules Raft's ticks from the time that is passed to the replica.
 // Belongs here: counting them. Never here: what a tick does (Raft), when the replica wakes (Replica+Wake.swift).
 
+internal import Etcd
+
 struct RaftTicker {
     private let milliseconds: UInt64
     private let lateMilliseconds: UInt64

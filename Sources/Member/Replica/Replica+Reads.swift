@@ -2,6 +2,7 @@
 // Belongs here: when to request. Never here: tracking waiters (ReadRequests.swift), executing reads (Services/API).
 // Source: Rules.md G7; thesis §6.4. Each request for a read index, even a retry, has a new context to identify it.
 
+internal import Etcd
 internal import Raft
 internal import Storage
 

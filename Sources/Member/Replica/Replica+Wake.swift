@@ -3,6 +3,7 @@
 // Source: Architecture.md, "The write path", 2 and 3. A coalesced request waits in the replica's inbox without waking
 // the replica, so that it is processed together with later requests.
 
+package import Etcd
 internal import Raft
 internal import Storage
 

@@ -11,7 +11,7 @@
 // Invariants: the published index exceeds neither Raft's commit index nor the tip's index. A response is sent only
 // after its batch and all earlier batches are committed. No transaction stays open between two inputs.
 
-internal import Etcd
+package import Etcd
 package import Raft
 package import Storage
 internal import Synchronization

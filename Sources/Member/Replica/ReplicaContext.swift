@@ -1,6 +1,7 @@
 // ReplicaContext.swift: what all parts of the replica may read, and the only type that may change it.
 // Belongs here: access to the Raft node and the time. Never here: performing effects (Replica+Effects.swift).
 
+internal import Etcd
 internal import Raft
 internal import Storage
 

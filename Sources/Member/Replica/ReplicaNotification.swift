@@ -1,6 +1,7 @@
 // ReplicaNotification.swift: notifications that other components send to the replica.
 // Belongs here: the kinds, and their dispatch within the replica. Never here: queueing (ReplicaInbox.swift).
 
+package import Etcd
 package import Raft
 package import Storage
 

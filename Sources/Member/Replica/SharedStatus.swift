@@ -1,7 +1,7 @@
 // SharedStatus.swift: the replica's status values that any thread may read.
 // Belongs here: atomics. Never here: values that must be mutually consistent (use a read transaction).
 
-internal import Etcd
+package import Etcd
 package import Raft
 package import Storage
 internal import Synchronization

@@ -3,6 +3,8 @@
 // Why: sending one peer message costs as much as twenty of the requests in it. Clients that get a response are about to
 // send their next requests. Sending each request as soon as it arrives would make the groups ever smaller.
 
+internal import Etcd
+
 /// Decides whether requests should wait for others that are about to arrive.
 ///
 /// A group is the requests that share one message, and `begun` counts all requests since startup. The size of the last

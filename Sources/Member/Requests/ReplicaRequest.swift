@@ -4,6 +4,7 @@
 package import Calls
 package import Etcd
 package import Raft
+package import V2Store
 
 /// Identifies a call that awaits a response, by its event loop and its slot in that loop's call table.
 package struct CallTicket: Hashable, Sendable {

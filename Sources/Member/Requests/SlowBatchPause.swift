@@ -3,6 +3,8 @@
 // Why: a slow request may block the replica for a second. Without the pause, a small write could wait for three of
 // them: one before the write is read from the socket, one ahead of it in the queue, and one that delays its commit.
 
+internal import Etcd
+
 /// Delays the next ordinary batch until the light requests that arrived during a slow one have their responses.
 ///
 /// At least one ordinary batch runs between two pauses, so light requests cannot starve the others.

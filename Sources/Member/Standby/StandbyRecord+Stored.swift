@@ -13,7 +13,7 @@ package enum StoreAccess: UInt8, Sendable {
 
     static let headerShift: Int64 = 54
 
-    init(header: StateHeader) {
+    package init(header: StateHeader) {
         self = Self(rawValue: UInt8(header.spare >> Self.headerShift & 3)) ?? .incomplete
     }
 

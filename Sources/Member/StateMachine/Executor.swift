@@ -2,10 +2,11 @@
 // Belongs here: state shared by all requests, dispatch. Never here: Raft, durability, threads (Replica.swift).
 // Source: Architecture.md, "The write path", 3; Rules.md G2-G4.
 
-internal import Etcd
+package import Etcd
 internal import Formatting
 package import Raft
 package import Storage
+internal import V2Store
 
 /// The cluster and member ids that appear in every response header.
 package struct Identity: Equatable, Sendable {

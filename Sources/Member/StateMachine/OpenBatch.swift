@@ -1,6 +1,7 @@
 // OpenBatch.swift: the executing batch's inputs, and the events, metrics and lease changes that it collects.
 // Belongs here: per-batch state. Never here: its duration (BatchWork.swift), proposed batches (BatchPipeline.swift).
 
+internal import Etcd
 internal import Raft
 
 /// The batch that is being executed, or was executed last.

@@ -3,7 +3,7 @@
 // how pages are written (Storage/Pages).
 // Source: Docs.docc/Pages.md, "Checkpoint"; the interval bounds memory, log length and time to recover.
 
-internal import Etcd
+package import Etcd
 package import Raft
 package import Storage
 

@@ -2,6 +2,7 @@
 // Belongs here: that decision. Never here: the transfer (SnapshotFetch.swift), detecting the need for one (Raft,
 // Replica+Corruption.swift).
 
+package import Etcd
 package import Storage
 
 /// Schedules the transfers of a process, one at a time; not thread-safe.

@@ -2,13 +2,13 @@
 // Belongs here: record validation. Never here: iterating over the bucket (EtcdStore), tables (EtcdImporter).
 // Source: Rules.md M6 (the record), S1, S2.
 
-internal import Bolt
-internal import Etcd
+package import Bolt
+package import Etcd
 internal import Member
-internal import Storage
+package import Storage
 
 /// A change as etcd stored it.
-enum EtcdChange {
+package enum EtcdChange {
     case put(WireKeyValue, at: PackedRevision)
     case deletion(key: Bytes, at: PackedRevision)
     /// An empty record, which a restore wrote to bump the revision.
@@ -20,7 +20,7 @@ enum EtcdChange {
     static let versionMax: Int64 = 1 << 40
 
     /// Decodes and validates the record at the cursor.
-    init(_ cursor: BoltCursor) throws(BoltError) {
+    package init(_ cursor: BoltCursor) throws(BoltError) {
         let page = cursor.pageNumber
         func corruptionError(_ reason: String) -> BoltError { .corrupt(page: page, reason: reason) }
         guard !cursor.isBucket, let revision = EtcdRevision(cursor.key) else {

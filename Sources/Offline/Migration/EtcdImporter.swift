@@ -6,7 +6,7 @@
 internal import Bolt
 internal import Etcd
 internal import Member
-internal import Storage
+package import Storage
 
 /// One import, from a verified store into an empty directory.
 package final class EtcdImporter {
@@ -106,7 +106,7 @@ package final class EtcdImporter {
 }
 
 extension HistoryWriter {
-    func add(_ change: EtcdChange) throws(StorageError) {
+    package func add(_ change: EtcdChange) throws(StorageError) {
         switch change {
         case .floor: break
         case .deletion(let key, let revision):

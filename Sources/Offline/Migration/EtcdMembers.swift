@@ -8,6 +8,7 @@ internal import Bolt
 internal import Etcd
 internal import Member
 package import Storage
+internal import V2Store
 
 package struct EtcdMembers: Equatable, Sendable {
     /// Sorted by member ID.

@@ -2,7 +2,7 @@
 // Belongs here: reading. Never here: writing the data into tables (EtcdImporter).
 // Source: etcd's storage/schema/bucket.go; etcdutl/snapshot/v3_snapshot.go (the checksum of snapshot status).
 
-internal import Bolt
+package import Bolt
 internal import CChecksum
 internal import Etcd
 internal import Member
@@ -10,15 +10,15 @@ internal import Storage
 
 /// A database file of etcd 3.4 to 3.7, open for reading; confined to one thread.
 package final class EtcdStore {
-    let file: InputFile
-    let bolt: BoltDatabase
+    package let file: InputFile
+    package let bolt: BoltDatabase
     /// The last Raft entry that was applied to the file; 0 if not recorded.
     let consistentIndex: UInt64
     let hasKeys: Bool
     /// Nil before etcd 3.6.
     let storageVersion: String?
     /// The revision of the latest compaction, finished or not; nil if there was none.
-    let compacted: Int64?
+    package let compacted: Int64?
     /// Whether the latest compaction is unfinished, so that compacted rows may remain.
     let isCompacting: Bool
     /// The number of records in the bucket `key`; nil until `verify` has run.

@@ -8,6 +8,7 @@ internal import CChecksum
 internal import Etcd
 internal import Member
 package import Storage
+internal import V2Store
 
 /// The result of importing etcd's API v2 keys.
 package enum EtcdV2Outcome: Equatable, Sendable {

@@ -4,6 +4,7 @@
 
 internal import Etcd
 internal import Member
+internal import V2Store
 
 /// The fields of an API v2 request (etcdserverpb.Request) that matter for writes.
 ///

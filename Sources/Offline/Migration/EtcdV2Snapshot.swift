@@ -7,6 +7,7 @@ internal import Etcd
 internal import Formatting
 internal import Member
 internal import Storage
+internal import V2Store
 
 /// A snapshot of the v2 tree, validated by parsing it completely once.
 struct EtcdV2Snapshot {

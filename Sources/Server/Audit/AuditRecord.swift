@@ -5,6 +5,7 @@
 internal import Calls
 internal import Etcd
 internal import Formatting
+internal import Machine
 internal import Member
 internal import Query
 
@@ -32,7 +33,7 @@ struct AuditRecord {
     var error = ""
 
     /// The line, with its newline.
-    func line(at time: LogTimestamp) -> [UInt8] {
+    func line(at time: WallTime) -> [UInt8] {
         var json = Self.begin("\(event)", at: time)
         json.text("rpc", rpc)
         json.text("remote", remote)
@@ -52,7 +53,7 @@ struct AuditRecord {
     }
 
     /// The line for an expired lease, whose keys were deleted without a client call.
-    static func expired(_ expiry: LeaseExpiry, at time: LogTimestamp) -> [UInt8] {
+    static func expired(_ expiry: LeaseExpiry, at time: WallTime) -> [UInt8] {
         var json = Self.begin("expired", at: time)
         json.number("lease", expiry.lease)
         json.number("revision", expiry.revision)
@@ -72,7 +73,7 @@ struct AuditRecord {
         return json.endLine()
     }
 
-    private static func begin(_ event: String, at time: LogTimestamp) -> JSONWriter {
+    private static func begin(_ event: String, at time: WallTime) -> JSONWriter {
         var json = LogLine.writer()
         json.beginObject()
         json.key("ts")

@@ -1,6 +1,7 @@
 // ArchiveLocation.swift: finds the archive in a directory or bucket that a command was given.
-// Belongs here: choosing directory or bucket, and the archive's folder. Never here: reading it (Offline/Archive).
+// Belongs here: choosing directory or bucket, and the archive's folder. Never here: reading it (Backup/Restore).
 
+package import Backup
 internal import Etcd
 internal import Machine
 internal import Member

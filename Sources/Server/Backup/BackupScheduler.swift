@@ -2,6 +2,7 @@
 // Belongs here: when and on which member backups run, logs and metrics. Never here: writing the file (BackupWriter).
 // The wall clock only dates backups; due times are on the monotonic clock.
 
+internal import Backup
 internal import Glibc
 internal import Logging
 internal import Machine
@@ -192,7 +193,7 @@ final class BackupScheduler: @unchecked Sendable {
             else { return 0 }
             pendingUpload = newest
             // A future timestamp, as after the clock was set back, must not postpone a backup beyond one interval.
-            let now = LogTimestamp.now().millisecondsSince1970
+            let now = WallTime.now().millisecondsSince1970
             let createdAt = min(timeInName, now)
             metrics.lastSeconds.set(createdAt / 1000)
             let age = UInt64(now - createdAt) * 1_000_000
@@ -214,7 +215,7 @@ final class BackupScheduler: @unchecked Sendable {
             let report = try writer.write(onProgress: note)
             let milliseconds = (MonotonicClock.nanoseconds - began) / 1_000_000
             metrics.successes.increment()
-            metrics.lastSeconds.set(LogTimestamp.now().millisecondsSince1970 / 1000)
+            metrics.lastSeconds.set(WallTime.now().millisecondsSince1970 / 1000)
             metrics.lastBytes.set(Int64(report.byteCount))
             metrics.lastMilliseconds.set(Int64(milliseconds))
             logger.info(
@@ -228,7 +229,7 @@ final class BackupScheduler: @unchecked Sendable {
             uploader?.note(report.name)
             return true
         } catch .alreadyMade(let name) {
-            metrics.lastSeconds.set(LogTimestamp.now().millisecondsSince1970 / 1000)
+            metrics.lastSeconds.set(WallTime.now().millisecondsSince1970 / 1000)
             uploader?.note(name)
             return true
         } catch {

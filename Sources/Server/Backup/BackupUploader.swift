@@ -3,6 +3,8 @@
 // (BackupScheduler.swift).
 // Expiry is left to the bucket's lifecycle rules, so the access key needs no delete permission.
 
+internal import Backup
+internal import Etcd
 internal import Logging
 internal import Machine
 internal import Settings

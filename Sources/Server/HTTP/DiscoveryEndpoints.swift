@@ -11,6 +11,7 @@ internal import Etcd
 internal import Member
 internal import Services
 internal import Transport
+internal import V2Store
 
 /// Serves discovery requests on one event loop.
 final class DiscoveryEndpoints {

@@ -7,6 +7,7 @@ internal import Etcd
 internal import Member
 internal import Services
 internal import Transport
+internal import V2Store
 
 extension V2Endpoints {
     /// - Parameter path: the decoded path after /v2/auth.

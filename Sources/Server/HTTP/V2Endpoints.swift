@@ -7,6 +7,7 @@ internal import Etcd
 internal import Member
 internal import Services
 internal import Transport
+internal import V2Store
 
 /// Serves the paths of API v2 on one event loop.
 final class V2Endpoints {

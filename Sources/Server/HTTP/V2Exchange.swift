@@ -10,6 +10,7 @@ internal import Member
 internal import Raft
 internal import Services
 internal import Transport
+internal import V2Store
 
 /// A request in progress, with its response stream; confined to its event loop.
 final class V2Exchange {

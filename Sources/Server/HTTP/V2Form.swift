@@ -6,6 +6,7 @@ internal import Calls
 internal import Formatting
 internal import Member
 internal import Transport
+internal import V2Store
 
 /// The fields of a form, in order of precedence.
 struct V2Form {

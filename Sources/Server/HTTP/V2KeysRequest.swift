@@ -5,6 +5,7 @@
 internal import Etcd
 internal import Member
 internal import Transport
+internal import V2Store
 
 /// A request under /v2/keys.
 enum V2KeysRequest {

@@ -8,6 +8,7 @@ internal import Formatting
 internal import Member
 internal import Services
 internal import Transport
+internal import V2Store
 
 extension AuditRecord {
     /// Creates a record of the request; the caller fills in the outcome.

@@ -6,6 +6,7 @@ internal import Member
 internal import Raft
 internal import Services
 internal import Synchronization
+internal import V2Store
 
 /// Counts the API v2 requests that this member has served since it started; thread-safe.
 final class V2Statistics: Sendable {

@@ -4,12 +4,13 @@
 
 internal import Formatting
 import Logging
+internal import Machine
 internal import Settings
 
 enum LogLine {
     /// Returns the line, including its trailing newline.
     static func encode(
-        _ format: LogFormat, level: Logger.Level, time: LogTimestamp, message: String,
+        _ format: LogFormat, level: Logger.Level, time: WallTime, message: String,
         fields: [(name: String, value: Logger.MetadataValue)], file: String = #fileID,
         lineNumber: UInt = #line
     ) -> [UInt8] {

@@ -1,6 +1,7 @@
 // RateLimitedWarning.swift: limits a recurring warning to one log line per interval.
 // Belongs here: the rate limit. Never here: the text of any warning.
 
+internal import Etcd
 internal import Logging
 internal import Member
 internal import Synchronization

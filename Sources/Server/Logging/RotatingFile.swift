@@ -2,6 +2,7 @@
 // Belongs here: opening, rotating by size, reopening after external rotation. Never here: the content of lines.
 
 import Glibc
+internal import Machine
 internal import Offline
 internal import Settings
 
@@ -111,7 +112,7 @@ final class RotatingFile {
     /// Removes rotated files that were last modified more than `rotation.daysMax` days ago.
     private func removeOldFiles() {
         guard let days = rotation.daysMax, rotation.backups > 0 else { return }
-        let now = LogTimestamp.now().millisecondsSince1970 / 1000
+        let now = WallTime.now().millisecondsSince1970 / 1000
         for number in 1...rotation.backups {
             let old = "\(path).\(number)"
             var info = stat()

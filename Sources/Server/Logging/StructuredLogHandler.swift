@@ -2,6 +2,7 @@
 // Belongs here: collecting an event's fields. Never here: layout (LogLine.swift), output (LogSink.swift).
 
 import Logging
+internal import Machine
 internal import Settings
 
 /// Writes swift-log's events as lines like etcd's.
@@ -12,11 +13,11 @@ struct StructuredLogHandler: LogHandler {
 
     private let format: LogFormat
     private let sink: LogSink
-    private let now: @Sendable () -> LogTimestamp
+    private let now: @Sendable () -> WallTime
 
     init(
         level: Logger.Level, format: LogFormat, sink: LogSink,
-        now: @escaping @Sendable () -> LogTimestamp = LogTimestamp.now
+        now: @escaping @Sendable () -> WallTime = WallTime.now
     ) {
         logLevel = level
         self.format = format

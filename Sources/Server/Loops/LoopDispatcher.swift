@@ -2,6 +2,7 @@
 // Belongs here: mailboxes. Never here: what a message means (RequestRouter).
 
 internal import Calls
+internal import Etcd
 internal import Machine
 internal import Member
 internal import NIOCore

@@ -4,6 +4,7 @@
 // follower postpones its deadline with each heartbeat, so it would wake twice per heartbeat.
 
 internal import CTimer
+internal import Etcd
 internal import Glibc
 internal import Member
 internal import NIOCore

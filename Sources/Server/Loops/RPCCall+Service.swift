@@ -2,6 +2,7 @@
 // Belongs here: the conformances. Never here: running calls (CallRunner.swift).
 
 internal import Calls
+internal import Etcd
 internal import Member
 internal import Services
 internal import Transport

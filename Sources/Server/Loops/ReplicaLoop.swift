@@ -3,8 +3,9 @@
 // Peer connections run on the same loop, so that reading, processing and responding to a message takes a single wake-up
 // of one thread. A wake-up usually costs more than the processing.
 
+package import Etcd
 package import Machine
-package import Member
+internal import Member
 internal import NIOCore
 
 extension MonotonicClock {

@@ -1,6 +1,7 @@
 // ReplicaMeter.swift: metrics for the replica's requests and background work, and warnings about late heartbeats.
 // Belongs here: timing the activities that the replica reports. Never here: the work (Member/Replica).
 
+internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member

@@ -5,6 +5,7 @@
 internal import CMalloc
 internal import CProcess
 internal import Calls
+internal import Etcd
 internal import Glibc
 internal import Logging
 internal import Machine

@@ -2,6 +2,7 @@
 // Belongs here: limiting the rate, and recent causes. Never here: deciding any of it (MemoryAccount.swift).
 
 internal import Calls
+internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member

@@ -2,6 +2,7 @@
 // Belongs here: opening them, and converting their errors. Never here: running components (ServerNode.swift).
 
 internal import Calls
+internal import Etcd
 internal import Logging
 internal import Member
 internal import NIOPosix

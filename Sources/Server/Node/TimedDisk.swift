@@ -1,6 +1,7 @@
 // TimedDisk.swift: a disk wrapper that measures sync latency and WAL writes, and warns of slow syncs.
 // Belongs here: metrics, pacing, and moving slow reads to a thread. Never here: any change to the data.
 
+internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member

@@ -2,6 +2,7 @@
 // Belongs here: which snapshot each member was sent, and when. Never here: sending it (SnapshotSender.swift).
 // This runs on the sender, because the receiver restarts with each snapshot and forgets the previous one.
 
+internal import Etcd
 internal import Logging
 internal import Member
 internal import Raft

@@ -2,6 +2,7 @@
 // Belongs here: tickets, and how to deliver each response. Never here: the requests themselves.
 
 internal import Calls
+internal import Etcd
 internal import Member
 
 /// Waiting calls by ticket, which the replica returns with each response; confined to an event loop.

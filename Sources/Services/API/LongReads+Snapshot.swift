@@ -6,6 +6,7 @@ internal import Calls
 internal import Etcd
 internal import Member
 internal import Storage
+internal import V2Store
 
 extension LongReads {
     /// Opens a snapshot, and then checks the caller's permission on a state that is at least as new as the snapshot.

@@ -1,6 +1,7 @@
 // LoopEnvironment.swift: the clocks, timers and threads that the services of one event loop use.
 // Belongs here: the protocol that the server and the simulator implement. Never here: the work that is scheduled.
 
+package import Etcd
 package import Member
 
 /// An event loop and its worker threads, as the services see them; called on that loop only.

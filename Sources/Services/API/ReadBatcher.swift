@@ -3,6 +3,7 @@
 // Source: Rules.md G7; thesis §6.4. Invariant: a read shares only a request that the replica receives after the read
 // arrived. An earlier request could return an index from before a write that the read must see.
 
+internal import Etcd
 internal import Member
 
 /// Reads that wait for a read index; confined to an event loop.

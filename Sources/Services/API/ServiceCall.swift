@@ -2,6 +2,7 @@
 // Belongs here: the protocol. Never here: HTTP/2 (Transport).
 
 package import Calls
+package import Etcd
 package import Member
 
 /// One call, confined to its event loop.

@@ -3,6 +3,7 @@
 // Any thread may free memory without notifying the queue, so the queue polls while it is not empty.
 
 internal import Calls
+internal import Etcd
 internal import Member
 
 /// The waiting reads of one event loop; confined to that loop.

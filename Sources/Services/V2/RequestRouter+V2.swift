@@ -5,6 +5,7 @@ package import Calls
 package import Etcd
 package import Member
 internal import Storage
+package import V2Store
 
 package struct V2Client {
     let credentials: Credentials

@@ -4,8 +4,9 @@
 
 package import Calls
 internal import Etcd
-package import Member
+internal import Member
 internal import Storage
+package import V2Store
 
 extension RequestRouter {
     /// Looks up a v2 user's password hash, which is empty for an unknown user; returns nil if v2 auth is disabled.

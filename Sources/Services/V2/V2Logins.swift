@@ -6,6 +6,7 @@
 package import Calls
 internal import Etcd
 internal import Member
+internal import V2Store
 
 /// Why a v2 request was not authenticated.
 package enum V2Refusal: Error {

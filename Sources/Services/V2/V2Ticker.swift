@@ -6,6 +6,7 @@ internal import Etcd
 internal import Member
 package import Raft
 internal import Storage
+internal import V2Store
 
 /// Polls for keys that are due to expire; confined to one event loop.
 package final class V2Ticker {

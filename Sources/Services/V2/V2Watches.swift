@@ -5,8 +5,9 @@
 
 internal import Calls
 internal import Etcd
-package import Member
+internal import Member
 internal import Storage
+package import V2Store
 
 /// One API v2 watch; confined to its event loop.
 package final class V2Watch {

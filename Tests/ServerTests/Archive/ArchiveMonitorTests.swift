@@ -7,6 +7,8 @@ import Raft
 import Storage
 import Testing
 
+@testable import Backup
+
 @Suite struct ArchiveMonitorTests {
     private let writer: MemberID = 2
     private let leader: MemberID = 3

@@ -4,6 +4,7 @@
 import Etcd
 import Testing
 
+@testable import Backup
 @testable import Member
 
 @Suite struct ArchiveRetentionTests {

@@ -1,6 +1,7 @@
 // ModelPlace.swift: the backup directory of the model, in memory; it can be unmounted, and fill up.
 // Belongs here: files, and when each was written. Never here: what is expected of them (OperatorModel+Oracle.swift).
 
+@testable import Backup
 @testable import Member
 
 /// The true time of a model, in milliseconds since its start.

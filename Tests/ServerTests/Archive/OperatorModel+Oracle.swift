@@ -4,6 +4,7 @@
 
 import Storage
 
+@testable import Backup
 @testable import Etcd
 @testable import Member
 @testable import Offline

@@ -7,6 +7,7 @@ import Raft
 import Storage
 import TestSupport
 
+@testable import Backup
 @testable import Etcd
 @testable import Member
 @testable import Offline

@@ -3,6 +3,7 @@
 
 import Testing
 
+@testable import Backup
 @testable import Offline
 
 @Suite struct HistoryPointTests {

@@ -10,6 +10,7 @@ import Testing
 @testable import Etcd
 @testable import Member
 @testable import Offline
+@testable import V2Store
 
 @Suite struct EtcdV2KeysTests {
     private static let never = "\"ExpireTime\":\"0001-01-01T00:00:00Z\""

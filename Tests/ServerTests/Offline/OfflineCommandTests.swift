@@ -5,8 +5,10 @@ import Formatting
 import Storage
 import Testing
 
+@testable import Backup
 @testable import Commands
 @testable import Etcd
+@testable import Machine
 @testable import Offline
 @testable import Server
 @testable import Settings
@@ -176,14 +178,14 @@ import Testing
     func names() {
         let name = BackupName(
             clusterID: 0xcdf8_1819_4e3a_8c32,
-            at: LogTimestamp(millisecondsSince1970: 1_767_323_045_678), revision: 1234,
+            at: WallTime(millisecondsSince1970: 1_767_323_045_678), revision: 1234,
             incarnation: 0x5f3a)
         #expect(name.text == "martlet-cdf818194e3a8c32-20260102T030405Z-1234-5f3a.db")
         #expect(BackupName(name.text) == name)
         let former = BackupName("martlet-cdf818194e3a8c32-20260102T030405Z-1234.db")
         #expect(former?.incarnation == 0 && former?.revision == 1234)
         let later = BackupName(
-            clusterID: 1, at: LogTimestamp(millisecondsSince1970: 1_767_323_046_000), revision: 1)
+            clusterID: 1, at: WallTime(millisecondsSince1970: 1_767_323_046_000), revision: 1)
         #expect(name < later)
         for other in [
             "", "martlet.db", "martlet-1-2-3.db", "martlet-x-20260102T030405Z-1.db",
@@ -198,7 +200,7 @@ import Testing
     func wrongClock() {
         func made(_ seconds: Int64) -> BackupName {
             BackupName(
-                clusterID: 1, at: LogTimestamp(millisecondsSince1970: seconds * 1000), revision: 1)
+                clusterID: 1, at: WallTime(millisecondsSince1970: seconds * 1000), revision: 1)
         }
         let (old, now) = ([made(100), made(200), made(300)], made(400))
         let future = [made(9_000_000), made(9_100_000)]
@@ -216,7 +218,7 @@ import Testing
     func laggingMember() {
         let names = [(1, 12), (2, 12), (3, 2), (4, 2)].map { (second: Int64, revision: Int64) in
             BackupName(
-                clusterID: 1, at: LogTimestamp(millisecondsSince1970: second * 1000),
+                clusterID: 1, at: WallTime(millisecondsSince1970: second * 1000),
                 revision: revision)
         }
         #expect(

@@ -10,6 +10,7 @@ import Transport
 
 @testable import Calls
 @testable import Etcd
+@testable import Machine
 @testable import Member
 @testable import Server
 @testable import Services
@@ -115,12 +116,12 @@ import Transport
         (record.requestBytes, record.responseBytes, record.microseconds) = (3, 30, 120)
         record.code = .ok
         #expect(
-            text(record.line(at: LogTimestamp(millisecondsSince1970: 0)))
+            text(record.line(at: WallTime(millisecondsSince1970: 0)))
                 == #"{"ts":"1970-01-01T00:00:00.000Z","event":"call","rpc":"/etcdserverpb.KV/Put","#
                 + #""remote":"127.0.0.1:9","key":"k","value_bytes":0,"request_bytes":3,"#
                 + #""response_bytes":30,"micros":120,"code":"OK"}"# + "\n")
         (record.user, record.certificate, record.error) = ("alice", "client", "no \"such\"")
-        let full = text(record.line(at: LogTimestamp(millisecondsSince1970: 0)))
+        let full = text(record.line(at: WallTime(millisecondsSince1970: 0)))
         #expect(full.contains(#""user":"alice","certificate":"client","key""#))
         #expect(full.hasSuffix(#""error":"no \"such\""}"# + "\n"))
     }
@@ -173,7 +174,7 @@ import Transport
         try #require(told.map(\.lease) == [5, 6])
         #expect(told.map(\.revision) == [44, 45])
         #expect(told[1].keyCount == 40 && told[1].keys.count == LeaseExpiry.keysMax)
-        let line = text(AuditRecord.expired(told[0], at: LogTimestamp(millisecondsSince1970: 0)))
+        let line = text(AuditRecord.expired(told[0], at: WallTime(millisecondsSince1970: 0)))
         #expect(
             line == #"{"ts":"1970-01-01T00:00:00.000Z","event":"expired","lease":5,"revision":44,"#
                 + #""count":2,"keys":[{"key":"a"},{"key":"b"}]}"# + "\n")

@@ -9,6 +9,7 @@ import Synchronization
 import TestSupport
 import Testing
 
+@testable import Backup
 @testable import Machine
 @testable import Member
 @testable import Offline
@@ -94,7 +95,7 @@ import Testing
         /// Puts a file there by the name of a backup that was made some time ago; returns when.
         @discardableResult
         func plant(secondsAgo: Int64, suffix: String = "") throws -> Int64 {
-            let time = LogTimestamp.now().millisecondsSince1970 / 1000 - secondsAgo
+            let time = WallTime.now().millisecondsSince1970 / 1000 - secondsAgo
             let file = "\(folder)/\(name(at: time))\(suffix)"
             try Data().write(to: URL(fileURLWithPath: file))
             return time
@@ -105,7 +106,7 @@ import Testing
         ) -> String {
             BackupName(
                 clusterID: BackupTests.identity.clusterID,
-                at: LogTimestamp(millisecondsSince1970: seconds * 1000), revision: revision,
+                at: WallTime(millisecondsSince1970: seconds * 1000), revision: revision,
                 incarnation: incarnation
             ).text
         }

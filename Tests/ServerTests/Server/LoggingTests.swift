@@ -7,11 +7,12 @@ import Logging
 import Testing
 import Transport
 
+@testable import Machine
 @testable import Server
 @testable import Settings
 
 @Suite struct LoggingTests {
-    private let time = LogTimestamp(millisecondsSince1970: 1_700_000_000_123)
+    private let time = WallTime(millisecondsSince1970: 1_700_000_000_123)
 
     private func line(
         _ message: String, _ fields: [(name: String, value: Logger.MetadataValue)] = [],
@@ -126,7 +127,7 @@ import Transport
         ] as [(Int64, String)])
     func timestamps(milliseconds: Int64, text: String) {
         var bytes: [UInt8] = []
-        LogTimestamp(millisecondsSince1970: milliseconds).write(to: &bytes)
+        WallTime(millisecondsSince1970: milliseconds).write(to: &bytes)
         #expect(String(decoding: bytes, as: UTF8.self) == text)
     }
 

@@ -7,6 +7,7 @@ import NIOCore
 import NIOPosix
 import Testing
 
+@testable import Etcd
 @testable import Server
 
 @Suite

@@ -11,6 +11,7 @@ import TestSupport
 import Testing
 import Transport
 
+@testable import Etcd
 @testable import Machine
 @testable import Member
 @testable import Server

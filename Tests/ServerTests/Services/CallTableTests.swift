@@ -5,6 +5,7 @@ import Testing
 import Transport
 
 @testable import Calls
+@testable import Etcd
 @testable import Member
 @testable import Services
 

@@ -7,6 +7,7 @@ import Testing
 @testable import Etcd
 @testable import Member
 @testable import Services
+@testable import V2Store
 
 @Suite struct StalePermissionTests {
     private static let root = Principal.user(Caller(name: AuthState.root, revision: .max))

@@ -7,6 +7,8 @@ import Member
 import Offline
 import Testing
 
+@testable import Etcd
+
 @Suite struct StandbySimulationTests {
     /// Returns the run's final time, the linearizable reads that were served, and the kills.
     @discardableResult

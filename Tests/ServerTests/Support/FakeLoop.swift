@@ -4,6 +4,7 @@
 import Transport
 
 @testable import Calls
+@testable import Etcd
 @testable import Member
 @testable import Services
 

@@ -3,6 +3,7 @@
 // (Settings), caching (S3Credentials.swift). Errors never quote a response, which may contain a key.
 // Source: AWS SDKs and Tools Reference Guide, "Standardized credential providers".
 
+internal import Backup
 internal import Etcd
 internal import Machine
 internal import Offline
@@ -52,7 +53,7 @@ extension BucketAccess {
         let form = S3Signature.encoded(fields + common)
         var headers = [("content-type", "application/x-www-form-urlencoded")]
         if let signer {
-            let now = LogTimestamp.now().compact
+            let now = WallTime.now().compact
             headers += [("host", target(role.service).hostHeader), ("x-amz-date", now)]
             if !signer.sessionToken.isEmpty {
                 headers.append(("x-amz-security-token", signer.sessionToken))

@@ -2,6 +2,7 @@
 // Belongs here: mapping archive files to objects. Never here: signing and sending requests (S3Bucket.swift).
 // Source: Amazon S3 API Reference, ListObjectsV2, GetObject, PutObject, DeleteObject.
 
+internal import Backup
 internal import Machine
 internal import Member
 internal import Query

@@ -2,6 +2,7 @@
 // Belongs here: signing, sending and retrying. Never here: what is stored (BackupUploader.swift, S3Archive.swift).
 // Source: Amazon S3 API Reference, PutObject, CreateMultipartUpload, UploadPart, CompleteMultipartUpload.
 
+internal import Backup
 internal import Etcd
 internal import Machine
 internal import Offline
@@ -179,7 +180,7 @@ struct S3Bucket {
             if let replacementKey { replacementKey } else {
                 try credentials.key(stopping: stopping)
             }
-        let (now, bodyDigest) = (LogTimestamp.now().compact, SHA256.text(SHA256.of(body)))
+        let (now, bodyDigest) = (WallTime.now().compact, SHA256.text(SHA256.of(body)))
         var headers = [
             ("host", target.hostHeader), ("x-amz-content-sha256", bodyDigest), ("x-amz-date", now),
         ]

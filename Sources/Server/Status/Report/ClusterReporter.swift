@@ -2,6 +2,7 @@
 // Belongs here: sharing a round among callers, handling a hung replica. Never here: the round (ReportExchange.swift).
 
 internal import Diagnostics
+internal import Etcd
 internal import Machine
 internal import Member
 internal import NIOCore

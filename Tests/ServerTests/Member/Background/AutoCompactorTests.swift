@@ -4,6 +4,7 @@
 
 import Testing
 
+@testable import Etcd
 @testable import Member
 
 @Suite struct AutoCompactorTests {

@@ -4,6 +4,7 @@
 import Raft
 import Testing
 
+@testable import Etcd
 @testable import Member
 
 /// A few members, from what etcd left to a founded cluster.

@@ -4,6 +4,7 @@
 import Storage
 import Testing
 
+@testable import Etcd
 @testable import Member
 
 @Suite struct FetchPlanTests {

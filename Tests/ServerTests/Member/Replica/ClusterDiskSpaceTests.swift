@@ -6,6 +6,7 @@ import Storage
 import TestSupport
 import Testing
 
+@testable import Etcd
 @testable import Member
 
 @Suite struct ClusterDiskSpaceTests {

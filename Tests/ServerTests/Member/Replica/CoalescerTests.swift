@@ -5,6 +5,7 @@ import Storage
 import Testing
 import Transport
 
+@testable import Etcd
 @testable import Member
 @testable import Services
 

@@ -6,6 +6,7 @@ import Raft
 import Storage
 import Testing
 
+@testable import Etcd
 @testable import Member
 
 @Suite struct PendingSavesTests {

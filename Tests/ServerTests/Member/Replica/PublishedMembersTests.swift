@@ -5,6 +5,7 @@ import Raft
 import Storage
 import Testing
 
+@testable import Etcd
 @testable import Member
 
 @Suite struct PublishedMembersTests {

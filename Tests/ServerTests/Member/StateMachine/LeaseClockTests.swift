@@ -5,6 +5,7 @@
 
 import Testing
 
+@testable import Etcd
 @testable import Member
 
 @Suite struct LeaseClockTests {

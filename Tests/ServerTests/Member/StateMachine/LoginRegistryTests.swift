@@ -5,6 +5,7 @@
 import Storage
 import Testing
 
+@testable import Etcd
 @testable import Member
 
 @Suite struct LoginRegistryTests {

@@ -7,6 +7,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import V2Store
 
 @Suite struct V2AccountTests {
     private let rig: ExecutorRig

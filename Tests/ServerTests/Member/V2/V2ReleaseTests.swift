@@ -7,6 +7,7 @@ import Testing
 @testable import Etcd
 @testable import Member
 @testable import Services
+@testable import V2Store
 
 @Suite struct V2ReleaseTests {
     private static func command() -> V2Command {

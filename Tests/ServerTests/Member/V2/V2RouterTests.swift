@@ -8,6 +8,7 @@ import Testing
 @testable import Etcd
 @testable import Member
 @testable import Services
+@testable import V2Store
 
 @Suite struct V2RouterTests {
     private static let nobody = V2Client(credentials: Credentials(), load: nil)

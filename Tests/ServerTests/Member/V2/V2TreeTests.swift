@@ -8,6 +8,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import V2Store
 
 /// The tree on an executor of its own, with a clock that the test holds.
 private struct TreeRig {

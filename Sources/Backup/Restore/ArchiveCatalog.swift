@@ -3,7 +3,8 @@
 // (ArchiveRebuild.swift).
 
 internal import Etcd
-package import Member
+internal import Member
+package import Offline
 internal import Storage
 
 /// Runs an archive operation and converts its error to a `CommandError`.

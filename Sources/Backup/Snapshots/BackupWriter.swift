@@ -3,13 +3,13 @@
 // Source: Backup.md, "Scheduled backups"; the file is what Maintenance.Snapshot would send (Rules.md M8).
 
 internal import Etcd
-internal import Machine
-internal import Member
-internal import Offline
+package import Machine
+package import Member
+package import Offline
 internal import Raft
-internal import Storage
+package import Storage
 
-enum BackupError: Error, CustomStringConvertible {
+package enum BackupError: Error, CustomStringConvertible {
     case storage(StorageError)
     case output(CommandError)
     /// `foreign` counts the backups of other clusters in the directory, which are never removed automatically.
@@ -20,7 +20,7 @@ enum BackupError: Error, CustomStringConvertible {
     case alreadyMade(BackupName)
     case stopped
 
-    var description: String {
+    package var description: String {
         switch self {
         case .storage(let error): "\(error)"
         case .output(let error): "\(error)"
@@ -49,14 +49,14 @@ enum BackupError: Error, CustomStringConvertible {
 }
 
 /// Writes backups into a directory; confined to the scheduler's thread.
-struct BackupWriter {
+package struct BackupWriter {
     let pages: PageStore
     let directory: String
     /// The member's data directory, which backups must not deprive of space.
     let dataDirectory: String
     let identity: Identity
     let bytesPerSecond: Int64?
-    var disk: any Disk = PosixDisk()
+    var disk: any Disk
     /// Triggered when the member stops.
     let stopping: StopSignal
     /// The size of pinned page versions above which `bytesPerSecond` is ignored, so that the copy finishes sooner; nil
@@ -65,15 +65,30 @@ struct BackupWriter {
 
     private static let pagesPerChunk = 256
     /// The space left free on a dedicated backup disk.
-    static let reserveBytes: UInt64 = 16 << 20
+    package static let reserveBytes: UInt64 = 16 << 20
     /// The space left free if backups share the store's disk, because a full disk makes the store refuse writes.
     ///
     /// It covers the default WAL for lagging members (256 MiB), a segment (64 MiB) and 192 MiB of changed pages.
-    static let storeReserveBytes: UInt64 = 512 << 20
+    package static let storeReserveBytes: UInt64 = 512 << 20
 
-    struct Report {
-        let name: BackupName
-        let byteCount: UInt64
+    package init(
+        pages: PageStore, directory: String, dataDirectory: String, identity: Identity,
+        bytesPerSecond: Int64?, disk: any Disk = PosixDisk(), stopping: StopSignal,
+        pacedOverlayBytesMax: Int? = nil
+    ) {
+        self.pages = pages
+        self.directory = directory
+        self.dataDirectory = dataDirectory
+        self.identity = identity
+        self.bytesPerSecond = bytesPerSecond
+        self.disk = disk
+        self.stopping = stopping
+        self.pacedOverlayBytesMax = pacedOverlayBytesMax
+    }
+
+    package struct Report {
+        package let name: BackupName
+        package let byteCount: UInt64
     }
 
     /// A backup in a temporary file, not yet verified or renamed.
@@ -86,7 +101,9 @@ struct BackupWriter {
     /// Makes one backup, durable and verified when it returns.
     ///
     /// - Parameter onProgress: see `copyState`.
-    func write(onProgress: (SnapshotReader) -> Void = { _ in }) throws(BackupError) -> Report {
+    package func write(onProgress: (SnapshotReader) -> Void = { _ in }) throws(BackupError)
+        -> Report
+    {
         try finish(try copyState(onProgress: onProgress))
     }
 
@@ -196,7 +213,7 @@ struct BackupWriter {
     }
 
     /// The newest backup that has the store's revision or a higher one; nil if none, or if the directory is unreadable.
-    var coveringBackup: BackupName? {
+    package var coveringBackup: BackupName? {
         do throws(BackupError) {
             let revision = pages.committedState.header.revision
             return try existing().last { $0.revision >= revision }
@@ -206,7 +223,7 @@ struct BackupWriter {
     }
 
     /// The newest of the backups with the highest revision; nil if there is none, or if the directory is unreadable.
-    var furthestBackup: BackupName? {
+    package var furthestBackup: BackupName? {
         do throws(BackupError) {
             return try existing().max { ($0.revision, $0.time) < ($1.revision, $1.time) }
         } catch {
@@ -215,7 +232,7 @@ struct BackupWriter {
     }
 
     /// The backups of this cluster, oldest first.
-    func existing() throws(BackupError) -> [BackupName] {
+    package func existing() throws(BackupError) -> [BackupName] {
         let current = try currentName()
         return try listed().filter { $0.isOfSameCluster(as: current) }
     }
@@ -230,7 +247,7 @@ struct BackupWriter {
     /// Creates the directory, and removes the temporary files of this member's interrupted backups.
     ///
     /// Another member's file may be in use, so it is removed only if it is older than all complete backups.
-    func prepare() throws(BackupError) {
+    package func prepare() throws(BackupError) {
         let current = try currentName()
         try withDiskErrors { () throws(DiskError) in
             try disk.createDirectory(directory)
@@ -248,19 +265,19 @@ struct BackupWriter {
         }
     }
 
-    struct Removal {
-        var removed: [String] = []
+    package struct Removal {
+        package var removed: [String] = []
         /// Backups of other incarnations with the same cluster ID, which are kept.
-        var others: [BackupName] = []
+        package var others: [BackupName] = []
         /// The first error that prevented a removal.
-        var failure: BackupError?
+        package var failure: BackupError?
     }
 
     /// Removes this incarnation's oldest backups beyond `keep`, but never `created`.
     ///
     /// The cluster ID is not enough: it is derived from flags, so a cluster that is bootstrapped again by accident (an
     /// unmounted disk, a changed name) has the old ID. The old backups may then be all that is left of the data.
-    func removeOld(keep: Int, created: BackupName?) -> Removal {
+    package func removeOld(keep: Int, created: BackupName?) -> Removal {
         var removal = Removal()
         do throws(BackupError) {
             let newest: BackupName

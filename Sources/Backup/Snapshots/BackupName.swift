@@ -5,22 +5,23 @@
 
 internal import Etcd
 internal import Formatting
+internal import Machine
 
-struct BackupName: Equatable, Comparable {
+package struct BackupName: Equatable, Comparable {
     let clusterID: UInt64
     /// The creation time, such as "20260102T030405Z", which sorts chronologically.
     let time: String
-    let revision: Int64
+    package let revision: Int64
     /// Distinguishes clusters that were bootstrapped with the same flags (`MetaTable.Name.incarnation`); 0 if it is not
     /// assigned yet, in which case the name ends with the revision.
-    let incarnation: UInt64
+    package let incarnation: UInt64
 
     private static let prefix = "martlet-"
     private static let suffix = ".db"
     private static let timeLength = 16
 
     init(
-        clusterID: UInt64, at timestamp: LogTimestamp, revision: Int64, incarnation: UInt64 = 0
+        clusterID: UInt64, at timestamp: WallTime, revision: Int64, incarnation: UInt64 = 0
     ) {
         self.clusterID = clusterID
         self.revision = revision
@@ -29,7 +30,7 @@ struct BackupName: Equatable, Comparable {
     }
 
     /// Parses a file name; nil if the file is not a backup.
-    init?(_ text: String) {
+    package init?(_ text: String) {
         guard text.hasPrefix(Self.prefix), text.hasSuffix(Self.suffix) else { return nil }
         let parts = text.dropFirst(Self.prefix.count).dropLast(Self.suffix.count)
             .split(separator: "-", omittingEmptySubsequences: false)
@@ -47,7 +48,7 @@ struct BackupName: Equatable, Comparable {
         guard self.text == text else { return nil }
     }
 
-    var text: String {
+    package var text: String {
         let incarnationText = incarnation == 0 ? "" : "-\(incarnation.idText)"
         return
             "\(Self.prefix)\(clusterID.idText)-\(time)-\(revision)\(incarnationText)\(Self.suffix)"
@@ -56,19 +57,19 @@ struct BackupName: Equatable, Comparable {
     /// Whether this backup and `newer` come from the same incarnation of the same cluster.
     ///
     /// A name without an incarnation is foreign if its revision is above that of `newer`, which then lacks its data.
-    func isOfSameCluster(as newer: BackupName) -> Bool {
+    package func isOfSameCluster(as newer: BackupName) -> Bool {
         guard clusterID == newer.clusterID else { return false }
         return incarnation == 0 ? revision <= newer.revision : incarnation == newer.incarnation
     }
 
-    static func < (left: BackupName, right: BackupName) -> Bool {
+    package static func < (left: BackupName, right: BackupName) -> Bool {
         (left.time, left.revision) < (right.time, right.revision)
     }
 }
 
 extension BackupName {
     /// The creation time; nil if the name has no valid timestamp.
-    var millisecondsSince1970: Int64? {
+    package var millisecondsSince1970: Int64? {
         let digits = time.utf8.filter { $0 >= UInt8(ascii: "0") && $0 <= UInt8(ascii: "9") }
         guard digits.count == 14 else { return nil }
         func number(_ range: Range<Int>) -> Int64 {

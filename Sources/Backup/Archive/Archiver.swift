@@ -6,6 +6,7 @@
 // copy of the database. The member that does this is the writer. A rollback puts the cluster back to older data.
 
 package import Etcd
+package import Member
 package import Raft
 package import Storage
 

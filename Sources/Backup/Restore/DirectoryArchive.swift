@@ -4,7 +4,8 @@
 internal import Etcd
 internal import Formatting
 internal import Glibc
-package import Member
+internal import Member
+internal import Offline
 internal import Storage
 
 /// Stores archive files below a root directory; each is written under a temporary name and then renamed.

@@ -2,6 +2,7 @@
 // Belongs here: comparing the chain's end with the local log. Never here: acting on the result (Archiver+Chains.swift).
 
 internal import Etcd
+internal import Member
 internal import Raft
 internal import Storage
 

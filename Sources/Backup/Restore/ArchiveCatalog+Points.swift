@@ -4,7 +4,8 @@
 
 internal import Etcd
 package import Formatting
-package import Member
+internal import Member
+package import Offline
 internal import Storage
 
 /// A state to rebuild.

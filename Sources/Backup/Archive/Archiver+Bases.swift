@@ -4,6 +4,7 @@
 // The archiver works in short steps. It writes one chain at a time: an unbroken log, together with its bases.
 
 internal import Etcd
+internal import Member
 internal import Raft
 internal import Storage
 

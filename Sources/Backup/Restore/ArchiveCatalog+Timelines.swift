@@ -3,7 +3,8 @@
 // the order of two chains (Member/Archive/ChainOrder.swift).
 
 internal import Etcd
-package import Member
+internal import Member
+package import Offline
 
 extension ArchiveCatalog {
     /// The timelines, newest first.

@@ -42,7 +42,7 @@ struct V2Change {
 }
 
 /// Tracks tree time during one leader's term.
-struct V2Clock {
+package struct V2Clock {
     /// A tree time, and the leader's monotonic time at the same moment; nil until the first command.
     private var base: (time: Int64, tick: Tick)?
     /// Whether `written`, the tree's last persisted state, has been loaded.
@@ -78,7 +78,7 @@ struct V2Clock {
     mutating func begin(with state: TreeState) { (hasBegun, written) = (true, state) }
 
     /// Continues the clock of the previous executor, which was replaced when its last batch was discarded.
-    mutating func resume(from former: V2Clock) { base = former.base }
+    package mutating func resume(from former: V2Clock) { base = former.base }
 
     /// Starts the clock from the persisted tree time on the first call; later calls persist it every `timeLagMax`.
     ///

@@ -3,7 +3,8 @@
 
 internal import Formatting
 internal import Glibc
-package import Member
+internal import Member
+package import Offline
 package import Storage
 
 /// A temporary database in an unlinked file that is freed with this object; confined to its thread.

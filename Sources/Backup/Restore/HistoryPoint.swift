@@ -1,6 +1,7 @@
 // HistoryPoint.swift: a revision or a time given on the command line.
 // Belongs here: parsing it. Never here: the calendar (CivilTime.swift), finding a time's revision.
 
+package import Offline
 internal import Settings
 package import Storage
 

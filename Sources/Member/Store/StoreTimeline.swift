@@ -10,7 +10,7 @@ package struct StoreTimeline: Equatable, Sendable {
     /// The timeline that this one was restored from; 0 for none.
     package let parent: UInt64
     /// The revision at which this timeline branched from its parent.
-    let parentRevision: Int64
+    package let parentRevision: Int64
 
     /// Reads the timeline of a database; nil if its cluster has never had a leader.
     package init?(storedOn connection: Connection) throws(StorageError) {

@@ -4,6 +4,7 @@
 // another cluster wrote them, such as a clone that was started with the same backup flags.
 
 internal import Etcd
+internal import Member
 internal import Storage
 
 extension Archiver {

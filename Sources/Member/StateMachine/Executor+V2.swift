@@ -3,6 +3,7 @@
 
 internal import Etcd
 internal import Storage
+internal import V2Store
 
 extension Executor {
     /// Executes a command and returns its encoded response, which may be an API v2 error.

@@ -2,7 +2,7 @@
 // Belongs here: conversions that fit any error type. Never here: messages (NodeError.swift, CommandError.swift).
 
 /// Runs `body`, and wraps its error, usually in an enum case of the caller's error type.
-func wrappingErrors<Result, Cause: Error, Failure: Error>(
+package func wrappingErrors<Result, Cause: Error, Failure: Error>(
     in wrap: (Cause) -> Failure, _ body: () throws(Cause) -> Result
 ) throws(Failure) -> Result {
     do throws(Cause) { return try body() } catch { throw wrap(error) }

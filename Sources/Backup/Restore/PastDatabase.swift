@@ -4,6 +4,7 @@
 internal import Bolt
 package import Etcd
 internal import Member
+package import Offline
 package import Storage
 
 /// A read-only database; confined to its thread.

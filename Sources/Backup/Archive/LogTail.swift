@@ -2,6 +2,7 @@
 // Belongs here: reading them from the log, and writing them as a segment. Never here: scheduling (Archiver.swift).
 
 internal import Etcd
+internal import Member
 internal import Raft
 internal import Storage
 

@@ -2,7 +2,7 @@
 // Belongs here: validation and writes. Never here: forms, headers (Server/HTTP), the log.
 // Source: etcd 3.5's responses; Documentation/clients/V2.md. Nothing is written until all checks have passed.
 
-internal import Etcd
+package import Etcd
 internal import Formatting
 package import Storage
 
@@ -11,7 +11,7 @@ package final class V2Tree {
     let tables: TreeTables
     let reader: V2Reader
     /// The maximum number of nodes that one delete may remove.
-    var removalsMax: Int
+    package var removalsMax: Int
     /// The tree's index (API v2's counter of changes), cached; nil until loaded.
     var lastIndex: Int64?
     /// The cached total size of the retained events, and the oldest event; nil until loaded.
@@ -19,7 +19,7 @@ package final class V2Tree {
     private var firstEvent: (index: Int64, byteCount: Int)?
     /// Whether v2 auth is enabled, cached; nil until loaded.
     private var cachedIsAuthEnabled: Bool?
-    var clock = V2Clock()
+    package var clock = V2Clock()
     /// Called for each node that is written or removed.
     let noteChange: () -> Void
 
@@ -46,7 +46,7 @@ package final class V2Tree {
     }
 
     /// Returns the error response if v2 auth denies the command; nil if it is allowed.
-    func refusal(of command: V2Command) throws(StorageError) -> V2Response? {
+    package func refusal(of command: V2Command) throws(StorageError) -> V2Response? {
         let response = try respondingV2 { () throws(V2Failure) in
             let checks =
                 if let cachedIsAuthEnabled { cachedIsAuthEnabled } else {
@@ -59,7 +59,7 @@ package final class V2Tree {
         return response == .empty ? nil : response
     }
 
-    func isAuthEnabled() throws(StorageError) -> Bool {
+    package func isAuthEnabled() throws(StorageError) -> Bool {
         // Test whether an anonymous caller is denied root access, which happens only while auth is enabled.
         let response = try respondingV2 { () throws(V2Failure) in
             try reader.check(.root, nil)

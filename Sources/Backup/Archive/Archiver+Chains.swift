@@ -5,6 +5,7 @@
 // data was put back from an older copy. A clone is a second cluster, started from a copy with the same backup flags.
 
 internal import Etcd
+internal import Member
 internal import Raft
 internal import Storage
 

@@ -58,7 +58,7 @@ package struct V2Token: Hashable, Sendable {
 
 extension V2Command {
     /// Whether the command registers a member under a discovery token, which requires no login.
-    var isRegistration: Bool {
+    package var isRegistration: Bool {
         let names = V2Path(root, path.array).names
         guard hasDiscoveryToken, root == .keys, action == .put, operation == .create, !isDirectory,
             timeToLive == nil, names.count == V2Token.registry.names.count + 2,
