@@ -59,7 +59,8 @@ import TestSupport
         let reader = try store.openReader()
         #expect(try reader.connection.integer("SELECT count(*) FROM t") == 13)
         let sum = try reader.connection.integer("SELECT sum(length(b)) FROM t")
-        #expect(sum == Int64(12 * 1500 - 7 * 66 + 4))
+        let expected: Int64 = 12 * 1500 - 7 * 66 + 4
+        #expect(sum == expected)
         #expect(try store.integrity() == "ok")
         if let checkpoint = try store.beginCheckpoint() {
             checkpoint.intentIsDurable()

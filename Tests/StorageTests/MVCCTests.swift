@@ -290,7 +290,7 @@ import Testing
         ]
         #expect(places == places.sorted())
         #expect(places.map(\.main) == [0, 0, 0, 1, 1 << 42, 1 << 43 - 1])
-        #expect(places.map(\.sub) == [0, 1, 1 << 20 - 1, 0, 1 << 20 - 1, 0])
+        #expect(places.map(\.sub) == [0, 1, 0xf_ffff, 0, 0xf_ffff, 0])
         #expect(PackedRevision(rawValue: places[4].rawValue) == places[4])
     }
 
