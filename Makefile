@@ -387,7 +387,7 @@ arm64-conformance:
 
 # Debian lacks the library of Swift Testing's overlay for Foundation, which these tests do not use.
 arm64-unit:
-	MARTLET_UNIT=core $(CROSS_BUILD) .build-arm64-unit --build-tests $(UNIT_FLAGS) \
+	MARTLET_UNIT=1 MARTLET_MODULES=Raft,Storage $(CROSS_BUILD) .build-arm64-unit --build-tests $(UNIT_FLAGS) \
 	    -Xswiftc -Xfrontend -Xswiftc -disable-cross-import-overlays
 	Tests/arm64.sh unit
 

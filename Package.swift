@@ -16,15 +16,11 @@ let simulated: [Target.Dependency] = [
     "Offline", "Formatting", "V2Store", "Backup",
 ]
 
-// The server's modules, for tests of its internals.
-let parts = simulated + ["Machine", "Transport", "Diagnostics", "Standby", "Server"]
-
-let fuzzed: [Target.Dependency] =
-    parts + [
-        "EtcdResponses", "TestSupport",
-        .product(name: "NIOCore", package: "swift-nio"),
-        .product(name: "NIOEmbedded", package: "swift-nio"),
-    ]
+let fuzzed: [Target.Dependency] = [
+    "Server", "MemberTestSupport",
+    .product(name: "NIOCore", package: "swift-nio"),
+    .product(name: "NIOEmbedded", package: "swift-nio"),
+]
 
 let package = Package(
     name: "martlet",
@@ -249,44 +245,59 @@ let package = Package(
             ],
             path: "Testbed", exclude: ["C", "Examples", "pytest"],
             swiftSettings: strict + [.defaultIsolation(MainActor.self)]),
-        .target(
-            name: "TestSupport", dependencies: ["Storage"], path: "Tests/Support",
-            swiftSettings: strict),
-        .testTarget(
-            name: "RaftTests", dependencies: ["Raft"], exclude: ["Golden"], swiftSettings: strict),
-        .testTarget(
-            name: "StorageTests", dependencies: ["Storage", "Machine", "TestSupport", "CSQLite"],
-            swiftSettings: strict),
-        .testTarget(
-            name: "TransportTests",
-            dependencies: [
-                "Transport", "Calls", "COpenSSL", "CNGHTTP2",
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOEmbedded", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ], swiftSettings: strict),
-        .testTarget(
-            name: "ServerTests",
-            dependencies: parts + [
-                "Commands", "CChecksum", "CLZ4", "CSQLite", "EtcdResponses", "TestSupport",
-                .product(name: "Logging", package: "swift-log"),
-                .product(name: "NIOCore", package: "swift-nio"),
-                .product(name: "NIOPosix", package: "swift-nio"),
-            ],
-            swiftSettings: strict),
-        .testTarget(
-            name: "SimulationTests",
-            dependencies: simulated + ["Simulation", "SimulationShared"],
-            swiftSettings: strict),
-        // Runs the fuzz targets without libFuzzer. The folder `Linked` has links to files of ServerTests.
-        .testTarget(
-            name: "FuzzTests", dependencies: fuzzed, path: "Fuzz",
-            exclude: ["Corpus", "run.sh", "Driver.swift", "main.swift"], swiftSettings: strict),
-        .testTarget(name: "LabTests", dependencies: ["Lab", "Raft"], swiftSettings: strict),
-        .testTarget(name: "TidyTests", swiftSettings: strict),
     ],
     swiftLanguageModes: [.v6]
 )
+
+/// The unit tests of a module, in Tests/MODULETests; they may import whatever their dependencies import.
+func tests(of module: String, using others: [Target.Dependency] = []) -> Target {
+    .testTarget(
+        name: module + "Tests", dependencies: [.byName(name: module)] + others,
+        swiftSettings: strict)
+}
+
+package.targets += [
+    // Fakes and rigs that several test targets share.
+    .target(
+        name: "TestSupport", dependencies: ["Storage"], path: "Tests/Support/Disk",
+        swiftSettings: strict),
+    .target(
+        name: "EtcdTestSupport", dependencies: ["Bolt", "Etcd", "EtcdResponses"],
+        path: "Tests/Support/Etcd", swiftSettings: strict),
+    .target(
+        name: "MemberTestSupport", dependencies: ["Services", "EtcdTestSupport", "TestSupport"],
+        path: "Tests/Support/Member", swiftSettings: strict),
+    .target(
+        name: "SettingsTestSupport", dependencies: ["Settings"], path: "Tests/Support/Settings",
+        swiftSettings: strict),
+
+    tests(of: "Backup", using: ["MemberTestSupport"]),
+    tests(of: "Bolt", using: ["MemberTestSupport"]),
+    tests(of: "Commands"),
+    tests(of: "Diagnostics"),
+    tests(of: "Etcd", using: ["EtcdTestSupport"]),
+    tests(of: "Formatting"),
+    tests(of: "Lab"),
+    tests(of: "Member", using: ["MemberTestSupport", "Settings", "Transport"]),
+    tests(of: "Offline", using: ["MemberTestSupport"]),
+    tests(of: "Query", using: ["MemberTestSupport"]),
+    tests(of: "Server", using: ["MemberTestSupport", "SettingsTestSupport"]),
+    tests(of: "Services", using: ["MemberTestSupport", "Offline"]),
+    tests(of: "Settings", using: ["Commands", "SettingsTestSupport", "TestSupport"]),
+    tests(of: "Simulation", using: ["martlet-sim"]),
+    tests(of: "Standby", using: ["MemberTestSupport"]),
+    tests(of: "Storage", using: ["Machine", "TestSupport"]),
+    tests(of: "Transport"),
+    tests(of: "V2Store", using: ["MemberTestSupport"]),
+    .testTarget(
+        name: "RaftTests", dependencies: ["Raft"], exclude: ["Golden"], swiftSettings: strict),
+    // Runs the fuzz targets without libFuzzer.
+    .testTarget(
+        name: "FuzzTests", dependencies: fuzzed, path: "Fuzz",
+        exclude: ["Corpus", "run.sh", "Driver.swift", "main.swift"], swiftSettings: strict),
+    // The conventions of the repository.
+    .testTarget(name: "TidyTests", swiftSettings: strict),
+]
 
 // Fuzz/run.sh builds the fuzzers and nothing else: the same modules, but with coverage for libFuzzer.
 if Context.environment["MARTLET_FUZZ"] != nil {
@@ -319,12 +330,16 @@ if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
     }
 }
 
-// `make arm64-unit` runs only the tests of Raft and Storage, so it builds nothing else.
-if Context.environment["MARTLET_UNIT"] == "core" {
-    let kept = [
-        "Raft", "RaftTests", "Storage", "StorageTests", "Machine", "TestSupport", "CSQLite", "CLZ4",
-        "CChecksum", "CFileSystem", "CArguments", "Formatting",
-    ]
+// SwiftPM builds all test targets, whatever the filter. MARTLET_MODULES=Raft,Storage keeps only the tests of these
+// modules, and the targets that they need.
+if let modules = Context.environment["MARTLET_MODULES"] {
+    var pending = modules.split(separator: ",").map { "\($0)Tests" }
+    var kept = Set<String>()
+    while let name = pending.popLast() {
+        guard kept.insert(name).inserted else { continue }
+        let dependencies = package.targets.first { $0.name == name }?.dependencies ?? []
+        for case .byNameItem(let dependency, _) in dependencies { pending.append(dependency) }
+    }
     package.products = []
     package.targets.removeAll { !kept.contains($0.name) }
 }

@@ -3,6 +3,7 @@
 // It shares nothing with the code under test but the messages.
 
 @testable import Etcd
+@testable import EtcdTestSupport
 
 /// The users and roles of a story, as root made them.
 struct AccessOracle {

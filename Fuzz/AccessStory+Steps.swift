@@ -8,6 +8,7 @@ import Transport
 @testable import Calls
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 @testable import Services
 
 extension AccessStory {

@@ -11,6 +11,7 @@ import Transport
 @testable import Calls
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 @testable import Services
 
 /// One member, its users, and what they do to it.

@@ -1,5 +1,5 @@
 // ArchiveEntry.swift: any bytes as a file of an archive.
-// Belongs here: handing an input over. Never here: expectations of single files (ServerTests, Tests/Conformance).
+// Belongs here: handing an input over. Never here: expectations of single files (BackupTests, Tests/Conformance).
 // The first byte chooses the file: a segment, a part, a manifest or a name. The rest is its message, which gets a valid
 // checksum, because no mutation would keep one. A trap or a replay without end is the finding.
 

@@ -2,6 +2,7 @@
 // Belongs here: choices of numbers, keys, requests. Never here: what becomes of them (AccessStory.swift).
 
 @testable import Etcd
+@testable import EtcdTestSupport
 
 struct Draw {
     private var bytes: ArraySlice<UInt8>

@@ -6,6 +6,7 @@ import Storage
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 @testable import Query
 @testable import V2Store
 

@@ -1,6 +1,6 @@
 """test_archive_clock.py: times and retention on members whose wall clock is wrong.
 
-Belongs here: real processes with shifted clocks. Never here: long sequences of faults (Tests/ServerTests/Archive).
+Belongs here: real processes with shifted clocks. Never here: long sequences of faults (Tests/BackupTests).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """test_k8s_dqlite.py: Martlet is started where k8s-dqlite was, with its command lines, files and data.
 
 Belongs here: nodes as MicroK8s starts and joins them, folders that k8s-dqlite left. Never here: importing by hand
-(test_kine.py), every flag and file by itself (Tests/ServerTests/K8sDqlite).
+(test_kine.py), every flag and file by itself (Tests/SettingsTests/K8sDqlite).
 """
 
 from __future__ import annotations

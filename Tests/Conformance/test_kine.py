@@ -1,7 +1,7 @@
 """test_kine.py: the data of k8s-dqlite and kine becomes a server's: keys, revisions, leases.
 
 Belongs here: `martlet import` of small stores, written here as those servers write them. Never here: etcd's
-(test_migrate.py), every kind of damage (kine_damage.py, Tests/ServerTests/Kine).
+(test_migrate.py), every kind of damage (kine_damage.py, Tests/OfflineTests/Kine).
 """
 
 from __future__ import annotations

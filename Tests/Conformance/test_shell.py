@@ -1,6 +1,6 @@
 """test_shell.py: `martlet shell`, the same program as `dqlite`, and `martlet top`, on one member and on three.
 
-Belongs here: command lines and what they print. Never here: what SQL may read (Tests/ServerTests/Query).
+Belongs here: command lines and what they print. Never here: what SQL may read (Tests/QueryTests).
 The forms of the answers are those of go-dqlite's shell, observed.
 """
 

@@ -1,6 +1,6 @@
 """test_standby.py: a standby follows a real etcd or Martlet, and is promoted.
 
-Belongs here: what Standby.md promises, on real processes. Never here: random faults (Tests/ServerTests/Standby), or
+Belongs here: what Standby.md promises, on real processes. Never here: random faults (Tests/StandbyTests), or
 lag and cost (Benchmarks/standby.py).
 """
 

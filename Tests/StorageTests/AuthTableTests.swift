@@ -1,5 +1,5 @@
 // AuthTableTests.swift: users, roles and logins as rows.
-// Belongs here: what is written is read again, in order. Never here: what a change is allowed to do (ServerTests).
+// Belongs here: what is written is read again, in order. Never here: what a change is allowed to do (MemberTests).
 
 import Storage
 import Testing

@@ -1,5 +1,5 @@
 // CompactionHashTests.swift: the checksum that compactions keep, and when they have none.
-// Belongs here: Compactor, MetaTable and RunningChecksum. Never here: the bytes that HashKV hashes (ServerTests).
+// Belongs here: Compactor, MetaTable and RunningChecksum. Never here: the bytes that HashKV hashes (ServicesTests).
 // Source: Rules.md M6.
 
 import Storage

@@ -1,5 +1,5 @@
 // FormatConverterTests.swift: raising and lowering the format of a store, between any other work.
-// Belongs here: FormatTable, FormatConverter, and the format in files. Never here: who may change it (ServerTests).
+// Belongs here: FormatTable, FormatConverter, and the format in files. Never here: who may change it (MemberTests).
 // Source: Documentation/internals/Formats.md.
 
 import TestSupport

@@ -1,5 +1,5 @@
 // HistoryWriterTests.swift: a history that is copied is the same as one that was made.
-// Belongs here: HistoryWriter and the revision floor. Never here: what is copied (ServerTests).
+// Belongs here: HistoryWriter and the revision floor. Never here: what is copied (OfflineTests).
 
 import Storage
 import Testing

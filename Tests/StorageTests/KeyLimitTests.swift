@@ -1,5 +1,5 @@
 // KeyLimitTests.swift: whether a range has more keys than a limit.
-// Belongs here: ranges that take several steps to count. Never here: deletions (ServerTests).
+// Belongs here: ranges that take several steps to count. Never here: deletions (MemberTests).
 
 import Storage
 import Testing

@@ -1,5 +1,5 @@
 // LargeBatchTests.swift: batches that take several entries, and the memory and the free pages that they leave.
-// Belongs here: splitting, ordering the freelist, releasing buffers. Never here: publishing parts (ServerTests).
+// Belongs here: splitting, ordering the freelist, releasing buffers. Never here: publishing parts (MemberTests).
 // Source: Docs.docc/Pages.md, "Entry" and "Free pages".
 
 import TestSupport

@@ -1,5 +1,5 @@
 // MemberTablesTests.swift: rows of members, ids that were removed, and the store of an older release.
-// Belongs here: the tables alone. Never here: membership changes (ServerTests).
+// Belongs here: the tables alone. Never here: membership changes (MemberTests).
 // Source: Rules.md K1, K5.
 
 import Storage

@@ -73,12 +73,12 @@ import Testing
         "Sources/Transport/TLS/PeerCertificate.swift",
         "Sources/Transport/TLS/TLSContext.swift",
         "Sources/Transport/TLS/TLSHandler.swift",
-        "Tests/ServerTests/Archive/ModelCluster.swift",
-        "Tests/ServerTests/Archive/ModelPlace.swift",
+        "Tests/BackupTests/ModelCluster.swift",
+        "Tests/BackupTests/ModelPlace.swift",
         "Tests/StorageTests/PageConcurrencyTests.swift",
         "Tests/StorageTests/WAL/WALWriterTests.swift",
-        "Tests/Support/FaultyDisk.swift",
-        "Tests/Support/FaultyFile.swift",
+        "Tests/Support/Disk/FaultyDisk.swift",
+        "Tests/Support/Disk/FaultyFile.swift",
         "Tests/Races/Probe.swift",
     ]
 

@@ -1,5 +1,5 @@
 // StandbyBug.swift: planted bugs for the simulation of a source and its standby.
-// Belongs here: the switches. Never here: the checks that find them (Tests/ServerTests/Standby).
+// Belongs here: the switches. Never here: the checks that find them (Tests/StandbyTests).
 
 #if SIMULATION
     /// A bug that the simulation of two clusters has to find.

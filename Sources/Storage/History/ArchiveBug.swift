@@ -3,7 +3,7 @@
 // Compiled only in simulation builds.
 
 #if SIMULATION
-    /// A bug that Tests/ServerTests/Archive has to find.
+    /// A bug that Tests/BackupTests has to find.
     package enum ArchiveBug: String, CaseIterable, Sendable {
         /// Revisions are labeled with the wall clock without checking it.
         case clockTrusted

@@ -7,6 +7,7 @@ import Testing
 
 @testable import Member
 @testable import Server
+@testable import SettingsTestSupport
 
 /// A node that serves clients on a Unix socket; its files go with it.
 ///
@@ -100,3 +101,6 @@ final class UnixClient {
         return String(decoding: bytes.prefix(max(0, count)), as: UTF8.self)
     }
 }
+
+/// As long as tests wait for what has to come: a busy machine may need much longer than a user would wait.
+let patienceNanoseconds: UInt64 = 120_000_000_000

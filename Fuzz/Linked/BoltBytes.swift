@@ -1,1 +1,0 @@
-../../Tests/ServerTests/Bolt/BoltBytes.swift

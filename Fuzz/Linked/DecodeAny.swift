@@ -1,1 +1,0 @@
-../../Tests/ServerTests/Etcd/DecodeAny.swift

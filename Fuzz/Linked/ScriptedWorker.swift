@@ -1,1 +1,0 @@
-../../Tests/ServerTests/Query/ScriptedWorker.swift

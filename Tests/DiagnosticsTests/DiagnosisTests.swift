@@ -1,0 +1,123 @@
+// DiagnosisTests.swift: verdicts on reports that real processes take long to produce.
+// Belongs here: made-up reports. Never here: findings that Tests/Conformance/test_status*.py provoke.
+
+import Calls
+import Etcd
+import Testing
+
+@testable import Diagnostics
+
+@Suite struct DiagnosisTests {
+    /// Three members that follow the first.
+    private func reports(_ change: (inout MemberReport) -> Void) -> [MemberReport] {
+        let members = (1...3).map { id in
+            WireMember.with { ($0.id, $0.name, $0.clientURLs) = (id, "n\(id)", ["http://n:1"]) }
+        }
+        return members.map { member in
+            var report = MemberReport(id: member.id, clusterID: 7)
+            (report.members, report.term, report.leader) = (members, 2, 1)
+            report.restart = .empty
+            change(&report)
+            return report
+        }
+    }
+
+    @Test func aHungMemberDoesNotCountTowardTheQuorum() {
+        let diagnosis = Diagnosis(
+            Survey(reports: reports { $0.set(.hung, if: $0.id == 3) }), ignoring: [.noBackups])
+        #expect(diagnosis.findings.map(\.kind) == [.hung])
+        #expect(diagnosis.verdict == "degraded, tolerates no failure")
+    }
+
+    @Test(arguments: [([], "LimitNOFILE="), (["connection-refused"], "the memory limit")])
+    func refusedConnectionsNameTheirCause(shortages: [String], remedy: String) {
+        let full = reports {
+            $0.set(.atConnectionLimit)
+            $0.memoryShortages = shortages
+        }
+        let finding = Diagnosis(Survey(reports: full)).findings.first {
+            $0.kind == .connectionLimit
+        }
+        #expect(finding?.fix.contains(remedy) == true)
+    }
+
+    /// The finding about member 3, which is down, when its peers report `link`.
+    private func outage(_ change: (inout LinkReport) -> Void) throws -> Finding {
+        var link = LinkReport(member: 3)
+        change(&link)
+        let running = try reports { $0.links = [link] }.prefix(2).map {
+            try MemberReport(decoding: $0.encoded())
+        }
+        let findings = Diagnosis(Survey(reports: running)).findings
+        return try #require(findings.first { $0.kind == .memberDown })
+    }
+
+    @Test func theTextOfAFailureDoesNotDecideItsKind() throws {
+        let text = "cannot connect to https://certificate.keycloak.test:2380"
+        let finding = try outage { $0.failure = ConnectionFailure(.refused, text) }
+        #expect(finding.summary == "n3 is down or unreachable: connection refused.")
+    }
+
+    @Test func failuresFromAnOlderReleaseAreDecoded() {
+        let url = "https://certificate.keycloak.test:2380"
+        let cases: [(String, ConnectionFault)] = [
+            ("cannot connect to \(url): Connection refused", .refused),
+            (
+                "cannot connect to \(url): connection timed out: is the host up and the port open?",
+                .timedOut
+            ),
+            (
+                "connection to \(url) failed: TLS handshake: certificate verify failed",
+                .untrustedCertificate
+            ),
+            ("\(url) refused (wrongCluster): cluster ID mismatch", .rejected),
+        ]
+        for (text, fault) in cases {
+            #expect(ConnectionFailure(reported: text, faultName: "")?.fault == fault)
+        }
+    }
+
+    @Test func adviceNamesWhatRanTheMember() throws {
+        func fix(_ supervisor: Supervisor?) throws -> String {
+            try outage {
+                $0.failure = ConnectionFailure(.refused, "refused")
+                $0.supervisor = supervisor
+            }.fix
+        }
+        let unit = try fix(Supervisor.with { $0.unit = "etcd.service" })
+        #expect(unit.contains("systemctl restart --no-block etcd\""))
+        #expect(unit.contains("journalctl -u etcd -e"))
+        let pod = try fix(Supervisor.with { ($0.pod, $0.namespace) = ("store-2", "db") })
+        #expect(pod.contains("kubectl -n db logs store-2") && !pod.contains("systemctl"))
+        let unknown = try fix(nil)
+        #expect(!unknown.contains("systemctl"))
+    }
+
+    @Test func aRefusedBatchIsAnOutage() {
+        let diagnosis = Diagnosis(
+            Survey(reports: reports { $0.set(.refusesBatch, if: $0.id != 1) }),
+            ignoring: [.noBackups])
+        #expect(diagnosis.findings.map(\.kind) == [.memoryLimit])
+        #expect((diagnosis.verdict, diagnosis.exitStatus) == ("unavailable, no quorum", 2))
+    }
+
+    @Test func aLeaderWithoutCommittedEntriesIsCritical() {
+        var diverged = reports {
+            $0.lastIndex = $0.id == 3 ? 29 : 10
+            ($0.committed, $0.applied) = ($0.lastIndex, $0.lastIndex)
+        }
+        let leader = diverged[0]
+        for index in 1...2 { diverged[index].compare(withLater: [leader]) }
+        #expect(!diverged[1].has(.aheadOfLeader))
+        let diagnosis = Diagnosis(Survey(reports: diverged), ignoring: [.noBackups])
+        #expect((diagnosis.findings.map(\.kind), diagnosis.exitStatus) == ([.corruption], 2))
+    }
+
+    @Test func entriesInFlightAreNoLag() {
+        let busy = reports {
+            ($0.committed, $0.earlierCommitted) = (90_000, 50_000)
+            $0.applied = $0.id == 1 ? 90_000 : 50_000
+        }
+        #expect(Diagnosis(Survey(reports: busy), ignoring: [.noBackups]).findings.isEmpty)
+    }
+}

@@ -1,0 +1,222 @@
+// DefragmentationTests.swift: online defragmentation by the leader after compaction.
+// Belongs here: when it runs, and its effects. Never here: which rows move (StorageTests/DefragmenterTests.swift).
+// Why: if two fifths of the small values in a full store are deleted and compacted away, 98 of 100 pages are still in
+// use. Without this, the alarm stays, and no call can change that.
+
+import Raft
+import Storage
+import TestSupport
+import Testing
+
+@testable import Calls
+@testable import Etcd
+@testable import Member
+@testable import MemberTestSupport
+
+@Suite struct DefragmentationTests {
+    private static let quota: Int64 = 2_000_000
+
+    private static func started(quota: Int64? = DefragmentationTests.quota) throws -> ReplicaRig {
+        try ReplicaRig.started(segmentBytes: 8 << 20) { $0.executor.quotaBytes = quota }
+    }
+
+    private static func key(_ number: Int) -> Bytes { Bytes("k\(100_000 + number)") }
+
+    private static func isTaken(_ outcome: Outcome?) -> Bool {
+        if case .response? = outcome { true } else { false }
+    }
+
+    /// Puts a hundred keys, or every so many of them; false if they are refused.
+    ///
+    /// - Parameter size: of the value, by the key's number.
+    private static func put(
+        _ rig: ReplicaRig, from number: Int, by step: Int = 1, size: (Int) -> Int = { _ in 256 }
+    ) -> Bool {
+        let puts = stride(from: number, to: number + 100, by: step).map { number in
+            let value = Bytes([UInt8](repeating: 0x78, count: size(number)))
+            return RequestOp.put(PutRequest(key: key(number), value: value))
+        }
+        return isTaken(rig.ask(.txn(TxnRequest(success: puts))))
+    }
+
+    /// Deletes two of each five keys, and begins to compact all history away.
+    private static func thin(_ rig: ReplicaRig, keyCount: Int) {
+        let doomed = (0..<keyCount).filter { $0 % 5 == 1 || $0 % 5 == 3 }
+        for start in stride(from: 0, to: doomed.count, by: 100) {
+            let deletions = doomed[start...].prefix(100).map {
+                RequestOp.deleteRange(DeleteRangeRequest(key: key($0)))
+            }
+            #expect(isTaken(rig.ask(.txn(TxnRequest(success: deletions)))))
+        }
+        let compaction = CompactionRequest(revision: rig.status.revision)
+        #expect(isTaken(rig.ask(.compact(compaction))))
+    }
+
+    /// Puts keys until they are refused; returns how many there are.
+    private static func fill(_ rig: ReplicaRig, from number: Int = 0) -> Int {
+        var count = number
+        while count < 10_000, put(rig, from: count) { count += 100 }
+        return count
+    }
+
+    /// Has a store full up to its quota thinned out; returns how many keys it had.
+    private static func fillAndThin(_ rig: ReplicaRig) -> Int {
+        let count = fill(rig)
+        #expect(rig.status.alarmKinds == 1 << 1)
+        thin(rig, keyCount: count)
+        return count
+    }
+
+    /// Lets 0.6 s pass.
+    private static func wait(_ rig: ReplicaRig) {
+        for _ in 0..<60 { rig.settle(after: 10) }
+    }
+
+    @Test("quota: where small values were deleted the alarm ends without another request")
+    func smallValues() throws {
+        let rig = try Self.started()
+        let count = Self.fillAndThin(rig)
+        let hash = try rig.hashKV().hash
+        Self.wait(rig)
+        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.bytesInUse < QuotaThresholds.defragmentation(Self.quota))
+        // And nothing else has changed
+        #expect(try rig.hashKV().hash == hash)
+        #expect(try rig.integrity() == "ok")
+        #expect(Self.put(rig, from: count))
+    }
+
+    // Without this, nobody looks again before the next compaction, and writes are refused until then.
+    @Test(
+        "quota: where values were deleted while there was room, pages are filled anew once it is needed"
+    )
+    func needLater() throws {
+        let rig = try Self.started()
+        var count = 0
+        while rig.status.bytesInUse * 10 < Self.quota * 7, Self.put(rig, from: count) {
+            count += 100
+        }
+        Self.thin(rig, keyCount: count)
+        Self.wait(rig)
+        let before = rig.status.bytesInUse
+        #expect(before * 2 > Self.quota)
+        count = Self.fill(rig, from: count)
+        Self.wait(rig)
+        #expect(rig.status.alarmKinds == 0)
+        #expect(Self.put(rig, from: count))
+    }
+
+    // Without this, writes are refused until somebody calls defrag where a ninth of all rows is gone with a third of
+    // the bytes.
+    @Test("quota: under its alarm a small part of all rows is reason enough to fill pages anew")
+    func oldRevisions() throws {
+        // Given an alarm, a first pass that found nothing, and an old long value in each fourth key
+        let rig = try Self.started()
+        var count = 0
+        while count < 10_000,
+            Self.put(rig, from: count, size: { $0.isMultiple(of: 4) ? 700 : 256 }),
+            Self.put(rig, from: count, by: 4)
+        {
+            count += 100
+        }
+        Self.wait(rig)
+        #expect(rig.status.alarmKinds == 1 << 1)
+        // When history is compacted away
+        let compaction = CompactionRequest(revision: rig.status.revision)
+        #expect(Self.isTaken(rig.ask(.compact(compaction))))
+        Self.wait(rig)
+        // Then there is room
+        #expect(rig.status.alarmKinds == 0)
+        #expect(Self.put(rig, from: count))
+    }
+
+    // API servers of Kubernetes compact every five minutes, under the alarm too.
+    @Test("quota: under its alarm a compaction that removes next to nothing is no reason")
+    func fewRows() throws {
+        let rig = try Self.started()
+        let count = Self.fill(rig)
+        Self.wait(rig)
+        let executor = try #require(rig.replica.tip?.executor)
+        #expect(executor.hasQuotaAlarm)
+        var packing = Defragmentation()
+        func step(removed: Int) throws -> Defragmentation.Outcome {
+            packing.removedCount = removed
+            return try packing.step(on: executor, limit: .max, pageLoadsMax: .max)
+        }
+        #expect(try step(removed: 0) == .finished)
+        // Each key has two rows
+        #expect(try step(removed: count / 100) == .idle)
+        #expect(try step(removed: count / 50) == .finished)
+    }
+
+    // Without this, a snapshot on its way over a slow link keeps writes refused until its end: nothing else ends it.
+    @Test("quota: under its alarm pages are filled anew even while somebody copies the database")
+    func copied() throws {
+        // Given a copy that keeps more versions of pages than packing would add to otherwise
+        let overlayBytesMax = 16 << 20
+        let rig = try ReplicaRig.started(segmentBytes: 8 << 20) {
+            $0.executor.quotaBytes = Self.quota
+            $0.overlayBytesMax = overlayBytesMax
+        }
+        let copy = try rig.pages.openSnapshot()
+        #expect(Self.isTaken(rig.ask(.put("k", "v"))))
+        while try !rig.checkpointStep(pages: 4096) { rig.settle() }
+        let count = Self.fillAndThin(rig)
+        #expect(copy.isTooOld(overlayBytesMax: overlayBytesMax / 16))
+        Self.wait(rig)
+        #expect(rig.status.alarmKinds == 0)
+        #expect(Self.put(rig, from: count))
+        #expect(copy.isTooOld(overlayBytesMax: overlayBytesMax / 16))
+    }
+
+    @Test("quota: a leader after the one that filled pages anew does so from the beginning")
+    func nextLeader() throws {
+        // Given a compaction that is done, and an alarm that is not over yet
+        let rig = try Self.started()
+        _ = Self.fillAndThin(rig)
+        let compacted = ReplicaEvent.compacted(revision: rig.status.revision)
+        for _ in 0..<60 where !rig.output.reports.contains(compacted) { rig.settle(after: 10) }
+        #expect(rig.output.reports.contains(compacted))
+        #expect(rig.status.alarmKinds == 1 << 1)
+        // When the member starts anew
+        let again = try ReplicaRig(disk: rig.disk.afterCrash(.everything)) {
+            $0.executor.quotaBytes = Self.quota
+        }
+        again.start()
+        Self.wait(again)
+        #expect(again.status.alarmKinds == 0)
+    }
+
+    @Test("defragment: a call has pages filled anew at any quota, once after a compaction")
+    func defragment() throws {
+        // Given a store without a quota, of which two fifths are gone
+        let rig = try Self.started(quota: nil)
+        for number in stride(from: 0, to: 2000, by: 100) { #expect(Self.put(rig, from: number)) }
+        Self.thin(rig, keyCount: 2000)
+        Self.wait(rig)
+        rig.output.clear()
+        let router = RouterRig(beside: rig)
+        func call() {
+            #expect(router.call(.defragment, []).status == .ok)
+            router.settle()
+            Self.wait(rig)
+        }
+        func alarm(_ action: AlarmRequest.Action) {
+            let member = ReplicaRig.identity.member.rawValue
+            let request = AlarmRequest(action: action, memberID: member, alarm: .corrupt)
+            #expect(Self.isTaken(rig.ask(.alarm(request))))
+        }
+        // When an operator asks for it, then nothing moves while data is corrupt, and all does afterwards
+        let before = rig.status.bytesInUse
+        alarm(.activate)
+        call()
+        #expect(rig.status.bytesInUse == before)
+        alarm(.deactivate)
+        Self.wait(rig)
+        #expect(rig.status.bytesInUse * 4 < before * 3)
+        // And a second call finds nothing to do
+        let applied = rig.status.applied
+        call()
+        #expect(rig.status.applied == applied)
+    }
+}

@@ -1,0 +1,90 @@
+// LeadershipTests.swift: what a leader keeps in mind, and whose turn it is to lead after it.
+// Belongs here: the rules alone. Never here: elections (ClusterTests.swift), reasons (ClusterDiskTests.swift).
+
+import Raft
+import TestSupport
+import Testing
+
+@testable import Etcd
+@testable import Member
+@testable import MemberTestSupport
+
+@Suite struct LeadershipTests {
+    private static func tick(_ milliseconds: UInt64) -> Tick { Tick(milliseconds: milliseconds) }
+
+    @Test("leadership: requests that were too large together go one by one, and no more of them")
+    func separate() {
+        var leadership = Leadership(termStart: LogIndex(5), since: Self.tick(0))
+        leadership.isolate(3)
+        leadership.isolate(1)
+        #expect(leadership.isolatedCount == 3)
+        leadership.noteTaken(1)
+        #expect(leadership.isolatedCount == 2)
+        leadership.noteTaken(9)
+        #expect(leadership.isolatedCount == 0)
+    }
+
+    @Test("leadership: only so many changes of the members wait, the oldest first")
+    func postpone() {
+        func removal(_ id: UInt64) -> ReplicaRequest {
+            ReplicaRequest(
+                origin: .joiner(id), body: .memberRemove(MemberRemoveRequest(id: id)),
+                byteCount: 1)
+        }
+        var leadership = Leadership(termStart: .zero, since: Self.tick(0))
+        #expect(leadership.takePostponed()?.origin == nil)
+        func isPostponed(_ id: UInt64) -> Bool { leadership.postpone(removal(id)) }
+        for id in 0..<UInt64(ReplicaLimits.postponedRequestsMax) { #expect(isPostponed(id)) }
+        #expect(!isPostponed(99))
+        #expect(leadership.takePostponed()?.origin == .joiner(0))
+        #expect(isPostponed(99))
+    }
+
+    @Test("leadership: a reader holds it up from when it first did, until it does no more")
+    func heldUp() {
+        var leadership = Leadership(termStart: .zero, since: Self.tick(0))
+        leadership.note(isBlockedByReader: true, now: Self.tick(5))
+        leadership.note(isBlockedByReader: true, now: Self.tick(9))
+        #expect(leadership.blockedByReaderSince == Self.tick(5))
+        leadership.note(isBlockedByReader: false, now: Self.tick(10))
+        #expect(leadership.blockedByReaderSince == nil)
+    }
+
+    @Test("a member has the state of a follower or of a leader, never both")
+    func roles() throws {
+        let disk = FaultyDisk()
+        try ReplicaRig.prepareLog(disk, segmentBytes: 256 << 10)
+        let rig = try ReplicaRig(disk: disk)
+        let admission = rig.replica.admission
+        #expect(rig.replica.leadership == nil && admission.follower != nil)
+        rig.start()
+        rig.settle()
+        admission.noteSnapshotOffer(reaching: 9)
+        #expect(rig.replica.leadership != nil && admission.follower == nil)
+    }
+
+    @Test("handovers: who gave leadership back comes last, unless it is gone")
+    func turns() {
+        var transfers = LeadershipTransfers()
+        let members = (1...3).map { MemberID($0) }
+        for member in [members[0], members[1], members[0]] { transfers.note(successor: member) }
+        #expect(members.map { transfers.rank(of: $0) } == [1, 0, -1])
+        transfers.forget(allBut: [members[0], members[2]])
+        #expect(members.map { transfers.rank(of: $0) } == [0, -1, -1])
+    }
+
+    @Test("handovers: one at a time, whose end all hear that asked meanwhile")
+    func callers() {
+        var transfers = LeadershipTransfers()
+        func isJoined() -> Bool { transfers.join((.joiner(2), 8)) }
+        #expect(!isJoined())
+        transfers.begin(now: Self.tick(100), for: [(.joiner(1), 7)])
+        var joined = 0
+        while isJoined() { joined += 1 }
+        #expect(joined == 99)
+        #expect(!transfers.isOverdue(now: Self.tick(1100), timeout: 1000))
+        #expect(transfers.isOverdue(now: Self.tick(1101), timeout: 1000))
+        #expect(transfers.end().map(\.target) == [7] + Array(repeating: 8, count: 99))
+        #expect(!transfers.isInProgress && transfers.end().isEmpty)
+    }
+}

@@ -1,0 +1,177 @@
+// SimulatedSite.swift: a cluster of three real replicas with their services, on a simulated clock.
+// Belongs here: calls, kills and partitions. Never here: what a standby must do (StandbySimulation.swift).
+
+import Calls
+import Raft
+import Storage
+import TestSupport
+
+@testable import Etcd
+@testable import Member
+@testable import MemberTestSupport
+@testable import Services
+@testable import Standby
+
+final class SimulatedSite {
+    static let tickMilliseconds: UInt64 = 25
+
+    let world: ClusterWorld
+    private(set) var routers: [RouterRig] = []
+    private var partition: (member: Int, until: UInt64)?
+
+    init(clusterID: UInt64, stored: [FaultyDisk] = [], standbyOf source: String = "") throws {
+        world = try ClusterWorld(3, stored: stored, clusterID: clusterID, segmentBytes: 256 << 10) {
+            $0.standbySource = source
+        }
+        _ = world.awaitLeader()
+        world.run(milliseconds: 200)
+        routers = (0..<3).map(router)
+    }
+
+    deinit { routers.forEach(close) }
+
+    /// Fragments are tiny, so that they end within revisions.
+    private func router(of member: Int) -> RouterRig {
+        let rig = RouterRig(beside: world[member], fragmentBytesMax: 60)
+        rig.loop.pass(milliseconds: world.now)
+        return rig
+    }
+
+    private func close(_ rig: RouterRig) {
+        rig.router.abandon()
+        rig.loop.forget()
+    }
+
+    /// The member with the newest published state.
+    var newest: ReplicaRig {
+        (0..<3).map { world[$0] }.max { $0.status.applied < $1.status.applied } ?? world[0]
+    }
+
+    /// Copies all disks, which restarts all members.
+    func backUp() throws -> [FaultyDisk] {
+        try (0..<3).map { member in
+            let copy = world.disk(of: member).afterCrash(.everything)
+            try kill(member)
+            return copy
+        }
+    }
+
+    func record() throws -> StandbyRecord {
+        try newest.read { (keys, _) throws(StorageError) in
+            try StandbyRecord(storedOn: keys.connection)
+        }
+    }
+
+    func tick() throws {
+        for rig in routers where world.now % 250 == 0 { try rig.rig.log.housekeep() }
+        if let (member, until) = partition, world.now >= until {
+            world.isolate(member, false)
+            partition = nil
+        }
+        world.run(milliseconds: Self.tickMilliseconds)
+        for rig in routers { rig.loop.pass(milliseconds: Self.tickMilliseconds) }
+        settle()
+    }
+
+    func settle() {
+        while routers.map({ $0.step() }).contains(true) { world.settle() }
+    }
+
+    @discardableResult
+    func call(_ method: Method, _ request: some WireMessage, on member: Int? = nil) -> FakeCall {
+        defer { settle() }
+        return routers[member ?? world.leader ?? 0].call(method, request.encoded())
+    }
+
+    /// Cuts the power of a member, which then restarts.
+    func kill(_ member: Int) throws {
+        close(routers[member])
+        world.kill(member)
+        try world.start(member, initialMembers: 3)
+        routers[member] = router(of: member)
+    }
+
+    func isolate(_ member: Int, milliseconds: UInt64) {
+        guard partition == nil else { return }
+        partition = (member, world.now + milliseconds)
+        world.isolate(member)
+    }
+}
+
+/// A connection to one start of a source member; waiting on it advances the whole simulation.
+final class SimulatedConnection: SourceConnection {
+    private unowned let simulation: StandbySimulation
+    private let rig: RouterRig
+    private var call = FakeCall()
+    private var takenCount = 0
+    /// When the next message of a watch arrives.
+    private var arrival = Tick(milliseconds: 0)
+    private var isWatch = false
+    private var messageBytesMax = Int.max
+
+    init(_ simulation: StandbySimulation, to rig: RouterRig) {
+        (self.simulation, self.rig) = (simulation, rig)
+    }
+
+    deinit {
+        call.isOpen = false
+        rig.router.cancel(call.work)
+        call.work = .none
+    }
+
+    private func checkOpen() throws(StandbyFailure) {
+        guard !simulation.isStopping else { throw .interrupted }
+        guard simulation.isLinkUp, simulation.source.routers.contains(where: { $0 === rig }) else {
+            throw .failed("the connection broke")
+        }
+    }
+
+    func begin(_ method: Method, _ request: [UInt8], token: String) throws(StandbyFailure) {
+        simulation.passStep()
+        try checkOpen()
+        (call, takenCount, isWatch) = (rig.call(method, request), 0, method == .watch)
+        if isWatch, case .create(let watch) = WatchRequest(valid: request), !watch.fragment {
+            messageBytesMax = 100
+        }
+        simulation.source.settle()
+    }
+
+    func wait(milliseconds: UInt64) throws(StandbyFailure) -> Bool {
+        let deadline = simulation.now.advanced(milliseconds: milliseconds)
+        while true {
+            try checkOpen()
+            if call.messages.dropFirst(takenCount).first?.count ?? 0 > messageBytesMax {
+                throw .tooLarge
+            }
+            if simulation.now >= arrival, takenCount < call.messages.count || !call.isOpen {
+                return true
+            }
+            guard simulation.now < deadline else { return false }
+            simulation.tick()
+        }
+    }
+
+    func next() throws(StandbyFailure) -> [UInt8]? {
+        guard takenCount < call.messages.count else {
+            if let status = call.status, status.code != .ok { throw .refused(status) }
+            return nil
+        }
+        if isWatch, simulation.random(4) == 0 {
+            arrival = simulation.now.advanced(milliseconds: 100)
+        }
+        takenCount += 1
+        return call.messages[takenCount - 1]
+    }
+
+    func pipeline(_ method: Method, _ requests: [[UInt8]], token: String) throws(StandbyFailure)
+        -> [[UInt8]]
+    {
+        try requests.map { (request) throws(StandbyFailure) in
+            try begin(method, request, token: token)
+            guard try wait(milliseconds: 5000), let message = try next() else {
+                throw .failed("no response")
+            }
+            return message
+        }
+    }
+}

@@ -1,0 +1,222 @@
+// StandbySimulation.swift: a source and its standby in one deterministic run, with clients, faults and invariants.
+// Belongs here: what happens at every tick. Never here: what operators do (StandbySimulation+Operator.swift).
+
+import Calls
+import Raft
+import Services
+import Storage
+
+@testable import Etcd
+@testable import Member
+@testable import MemberTestSupport
+@testable import Settings
+@testable import Standby
+
+/// Hosts the real `SourceFollower`, whose blocking calls advance both clusters.
+final class StandbySimulation: StandbyHost {
+    static let (sourceID, standbyID): (UInt64, UInt64) = (0xc1, 0xc2)
+    static let (lockLease, lockSeconds): (Int64, Int64) = (7, 16)
+
+    var source: SimulatedSite
+    let standby: SimulatedSite
+    var isLinkUp = true
+    var writes = true
+    var renews = true
+    /// The source's members fail at random, and so do the standby's, at any step of the follower.
+    var faults = (source: false, standby: true)
+    /// The keys at each revision of the history that the standby may have; the source adds to it while `isTrusted`.
+    var history: [Int64: [String: ModelKey]] = [:]
+    var isTrusted = true
+    private(set) var now = Tick(milliseconds: 10_000)
+    private(set) var servedReads = 0
+    private(set) var kills = 0
+
+    private var generator: SeededGenerator
+    private var follower: (member: Int, rig: ReplicaRig, logic: SourceFollower)?
+    private var failure: (any Error)?
+    private var checkedIndex = LogIndex.zero
+    private var standbyRevision: Int64 = 0
+    private var read: (call: FakeCall, minimum: Int64, sent: Tick)?
+
+    init(seed: UInt64) throws {
+        generator = SeededGenerator(seed: seed)
+        source = try SimulatedSite(clusterID: Self.sourceID)
+        standby = try SimulatedSite(clusterID: Self.standbyID, standbyOf: "source")
+        source.call(
+            .leaseGrant,
+            LeaseGrantRequest.with { ($0.id, $0.ttl) = (Self.lockLease, Self.lockSeconds) })
+        source.call(.put, PutRequest.with { ($0.key, $0.lease) = ("lock", Self.lockLease) })
+        for _ in 0..<100 { tick() }
+    }
+
+    func random(_ count: Int) -> Int { Int(generator.next() % UInt64(count)) }
+
+    func require(_ isTrue: Bool, _ text: @autoclosure () -> String) throws {
+        guard isTrue else { throw ModelFailure("\(text()), at \(now.milliseconds) ms") }
+    }
+
+    // MARK: running
+
+    func run(until goal: String, _ isReached: () throws -> Bool) throws {
+        let deadline = now.advanced(milliseconds: 120_000)
+        while try !isReached() {
+            try require(now < deadline, "no \(goal): \((try? standby.record()) as Any)")
+            if isStopping { startFollower() }
+            let start = now
+            let pause = follower?.logic.step() ?? 0
+            while now.since(start) <= pause { tick() }
+            if let failure { throw failure }
+        }
+    }
+
+    func run(milliseconds: UInt64) throws {
+        let end = now.advanced(milliseconds: milliseconds)
+        try run(until: "end") { now >= end }
+    }
+
+    private func startFollower() {
+        follower = nil
+        guard let member = standby.world.leader, standby.world[member].replica.hasCommittedInTerm
+        else { return }
+        let rig = standby.world[member]
+        var settings = StandbySettings()
+        settings.endpoints = (0..<3).map { EndpointURL(scheme: .http, host: "source", port: $0) }
+        settings.compareInterval = .seconds(8)
+        let logic = SourceFollower(
+            settings, clusterID: Self.standbyID, term: rig.status.term, pages: rig.pages,
+            status: rig.status,
+            budget: MemoryBudget(limitBytes: 2 << 20), spoolPath: "/tmp/martlet", host: self)
+        follower = (member, rig, logic)
+    }
+
+    func tick() {
+        now = now.advanced(milliseconds: SimulatedSite.tickMilliseconds)
+        do {
+            try source.tick()
+            try standby.tick()
+            if writes, now.milliseconds % 125 == 0 { write() }
+            if renews, now.milliseconds % 1000 == 0 {
+                source.call(.leaseKeepAlive, LeaseKeepAliveRequest.with { $0.id = Self.lockLease })
+                    .work = .none
+            }
+            if faults.source, random(150) == 0 { try injectFault(into: source) }
+            try checkKeys()
+            try checkReads()
+        } catch {
+            failure = failure ?? error
+        }
+    }
+
+    /// Called before each call and each command of the follower, and after each command was sent.
+    func passStep() {
+        guard faults.standby, random(70) == 0 else { return }
+        do {
+            try injectFault(into: standby)
+        } catch {
+            failure = error
+        }
+    }
+
+    private func injectFault(into site: SimulatedSite) throws {
+        let member = random(3) == 0 ? random(3) : site.world.leader ?? 0
+        guard random(3) > 0 else { return site.isolate(member, milliseconds: 2000) }
+        kills += 1
+        try site.kill(member)
+    }
+
+    private func write() {
+        let (number, value) = (random(12), Bytes("\(now.milliseconds)"))
+        let lease = Int64(100 + random(3))
+        func put(_ number: Int, lease: Int64 = 0) -> PutRequest {
+            .with { ($0.key, $0.value, $0.lease) = (Bytes("k\(number)"), value, lease) }
+        }
+        switch now.milliseconds % 250 == 0 ? 0 : random(7) {
+        case 1:
+            source.call(
+                .txn, TxnRequest.with { $0.success = (0..<4).map { .put(put(number + $0)) } })
+        case 2:
+            source.call(
+                .deleteRange,
+                DeleteRangeRequest.with { ($0.key, $0.rangeEnd) = (put(number).key, "k7") })
+        case 3:
+            source.call(.leaseGrant, LeaseGrantRequest.with { ($0.id, $0.ttl) = (lease, 3000) })
+            source.call(.put, put(number, lease: lease))
+        case 4: source.call(.leaseRevoke, LeaseRevokeRequest.with { $0.id = lease })
+        case 5:
+            source.call(
+                .compact,
+                CompactionRequest.with { $0.revision = standbyRevision - Int64(random(3)) })
+        case 6:
+            standby.call(
+                .compact,
+                CompactionRequest.with { $0.revision = standbyRevision - Int64(random(40)) })
+        default: source.call(.put, put(number))
+        }
+    }
+
+    // MARK: invariants
+
+    private func checkKeys() throws {
+        if isTrusted, history[source.newest.status.revision] == nil {
+            history[source.newest.status.revision] = try source.newest.content().keys
+        }
+        let status = standby.newest.status
+        guard status.applied > checkedIndex else { return }
+        try require(status.revision >= standbyRevision, "the standby's revision went back")
+        (checkedIndex, standbyRevision) = (status.applied, status.revision)
+        guard status.access == .readOnly, let expected = history[status.revision] else { return }
+        try require(
+            try standby.newest.content().keys == expected, "revision \(status.revision) differs")
+    }
+
+    private func checkReads() throws {
+        if let (call, minimum, sent) = read {
+            guard !call.isOpen || now.since(sent) > 3000 else { return }
+            read = nil
+            guard let message = call.messages.first else { return }
+            let revision = try ReceivedHeaderResponse(decoding: message).header.revision
+            try require(
+                revision >= minimum,
+                "a linearizable read returned revision \(revision) after \(minimum)")
+            servedReads += 1
+        }
+        guard writes, isTrusted, random(10) == 0 else { return }
+        let minimum = source.newest.status.revision
+        read = (
+            standby.call(.range, RangeRequest.with { $0.key = "k1" }, on: random(3)), minimum, now
+        )
+    }
+
+    // MARK: StandbyHost
+
+    var second: Int64 { 1_800_000_000 + Int64(now.milliseconds / 1000) }
+
+    var isStopping: Bool {
+        guard let (member, rig, logic) = follower else { return true }
+        return standby.world[member] !== rig || rig.status.term != logic.term
+            || rig.replica.tip == nil
+    }
+
+    func connect(to endpoint: EndpointURL) -> any SourceConnection {
+        SimulatedConnection(self, to: source.routers[endpoint.port])
+    }
+
+    func execute(_ command: StandbyCommand) throws(StandbyFailure) -> RequestOutcome {
+        passStep()
+        guard let rig = follower?.rig, !isStopping else { throw .interrupted }
+        var outcome: RequestOutcome?
+        let number = generator.next()
+        rig.replica.standbyCommandEnded = { if $0 == number { outcome = $1 } }
+        rig.take(
+            ReplicaRequest(origin: .sourceFollower(number), body: .follow(command), byteCount: 0))
+        standby.world.settle()
+        passStep()
+        while !isStopping {
+            if let outcome { return outcome }
+            tick()
+        }
+        throw .interrupted
+    }
+
+    func publish(_ progress: StandbyProgress) {}
+}
