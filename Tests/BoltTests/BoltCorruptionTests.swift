@@ -29,7 +29,7 @@ import Testing
         BoltFiles.file(root: 3, pages: pages.map(BoltFiles.page))
     }
 
-    @Test("damage: a page that is its own ancestor is refused")
+    @Test("corruption: a page that is its own ancestor is refused")
     func cycle() {
         let file = byHand([
             BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [([1], 5), ([2], 4)]),
@@ -38,7 +38,7 @@ import Testing
         #expect(readError(file) == .corrupt(page: 4, reason: "it is referenced twice in the tree"))
     }
 
-    @Test("damage: a page with two parents is refused")
+    @Test("corruption: a page with two parents is refused")
     func shared() {
         let file = byHand([
             BoltFiles.rootLeaf(id: 3, bucket: 4), BoltFiles.branch(id: 4, [([1], 5), ([2], 5)]),
@@ -47,7 +47,7 @@ import Testing
         #expect(readError(file) == .corrupt(page: 5, reason: "it is referenced twice in the tree"))
     }
 
-    @Test("damage: a tree without end is refused at a depth that no file has")
+    @Test("corruption: a tree without end is refused at a depth that no file has")
     func depth() {
         let pages = (0..<100).map { number in
             BoltFiles.branch(id: UInt64(4 + number), [([1], UInt64(5 + number))])
@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test(
-        "damage: what a page says of itself is compared",
+        "corruption: page headers are validated",
         arguments: [
             // Where in the header, what is put there, and the reason.
             (0, [UInt8(9)], "its header has page number"), (8, [4], "not a tree page"),
@@ -80,7 +80,7 @@ import Testing
     }
 
     @Test(
-        "damage: what an element says of itself is compared",
+        "corruption: element headers are validated",
         arguments: [
             (16, [UInt8(2)], "has flags 2"), (20, [255, 255], "lies at"), (20, [0], "lies at"),
             (24, [255, 255, 255, 255], "lies at"), (28, [255, 255, 255, 255], "lies at"),
@@ -95,7 +95,7 @@ import Testing
         #expect("\(error as Any)".contains(reason), "\(error as Any)")
     }
 
-    @Test("damage: keys that do not ascend are refused, within a page and across pages")
+    @Test("corruption: keys that do not ascend are refused, within a page and across pages")
     func order() {
         for second in [[UInt8(1)], [0]] {
             let within = byHand([
@@ -119,7 +119,7 @@ import Testing
                 == .corrupt(page: 4, reason: "key 1 is not greater than the previous key"))
     }
 
-    @Test("damage: children outside of the file, and branches without any, are refused")
+    @Test("corruption: children outside of the file, and branches without any, are refused")
     func children() {
         for child in [UInt64(0), 1, 6, .max] {
             let file = byHand([
@@ -131,7 +131,7 @@ import Testing
         #expect(readError(empty) == .corrupt(page: 4, reason: "a branch without children"))
     }
 
-    @Test("damage: a bucket within a page is compared with its room")
+    @Test("corruption: an inline bucket is checked against its available space")
     func inline() {
         for value in [[UInt8](repeating: 0, count: 15), [UInt8](repeating: 0, count: 20)] {
             let file = byHand([BoltFiles.leaf(id: 3, [([98], value, 1)])])
@@ -145,7 +145,7 @@ import Testing
                 .contains("do not fit"))
     }
 
-    @Test("damage: of two meta pages one suffices, and the newer one counts")
+    @Test("corruption: of two meta pages one suffices, and the newer one counts")
     func metas() throws {
         let good = try Self.sample()
         let expected = try BoltFiles.read(good)
@@ -166,7 +166,7 @@ import Testing
         #expect(try BoltDatabase(good).metaCorruption == nil)
     }
 
-    @Test("damage: a file that is cut anywhere is refused")
+    @Test("corruption: a file that is cut anywhere is refused")
     func cut() throws {
         let good = try Self.sample()
         for size in stride(from: 0, to: good.bytes.count, by: 1_000) {
@@ -174,7 +174,8 @@ import Testing
         }
     }
 
-    @Test("damage: no flipped byte of a tree makes the reader trap or read what was not written")
+    @Test(
+        "corruption: no flipped byte of a tree makes the reader trap or read what was not written")
     func everyByte() throws {
         let good = try Self.sample()
         let expected = try BoltFiles.read(good)

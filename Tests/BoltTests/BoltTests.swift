@@ -1,5 +1,5 @@
 // BoltTests.swift: what the writer writes is read back, by any shape of tree.
-// Belongs here: whole files. Never here: damage (BoltCorruptionTests).
+// Belongs here: whole files. Never here: corruption (BoltCorruptionTests).
 
 import Testing
 

@@ -60,7 +60,7 @@ import Testing
         #expect(flags.isGiven("name") && !flags.isGiven("data-dir"))
     }
 
-    @Test("command: a cluster with TLS is written down without its certificates")
+    @Test("command: a cluster with TLS is persisted without its certificates")
     func tlsCluster() throws {
         let url = "https://10.0.0.1:2380"
         for command in [RestoreCommand.command, ImportCommand.command, RecoverCommand.command] {
@@ -101,9 +101,9 @@ import Testing
         }
     }
 
-    // Without this, clients of somebody who does not know the flags wait for revisions that mean something else by
+    // Without this, clients of a user who does not know the flags wait for revisions that mean something else by
     // then.
-    @Test("command: restore and recover raise revisions unless told not to, import does not")
+    @Test("command: restore and recover raise revisions by default, import does not")
     func bumps() throws {
         let advised = RevisionBump(amount: RevisionBump.advisedAmount, marksCompacted: true)
         func bump(_ command: Command, _ words: String...) throws -> RevisionBump {

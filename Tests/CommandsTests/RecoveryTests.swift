@@ -98,7 +98,7 @@ import Testing
         #expect(try !directory.recovery().isInterrupted)
     }
 
-    @Test("recover: a directory without the file identity is refused, and told what it lacks")
+    @Test("recover: a directory without the file identity is refused, and the error names it")
     func withoutIdentity() throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))
         try FileManager.default.removeItem(atPath: directory.path + "/identity")
@@ -136,8 +136,9 @@ import Testing
     }
 
     // SQLite finds nothing wrong with another value: without this, it becomes good data of the new store.
-    @Test("database: a damaged page of a member's is named, and no copy without checksums advised")
-    func databaseDamaged() throws {
+    @Test(
+        "database: a corrupted page of a member's is named, and no copy without checksums advised")
+    func databaseCorrupted() throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))
         let file = URL(fileURLWithPath: directory.path + "/db")
         var bytes = try Data(contentsOf: file)
@@ -160,7 +161,7 @@ import Testing
 
     // A restore from DIR/db is a store of the last checkpoint: without this, up to five minutes of writes are gone
     // without a word.
-    @Test("database: that of a member is refused while the log has more, whoever reads it")
+    @Test("database: that of a member is refused while the log has more, by every reader")
     func databaseBehindLog() throws {
         // Given a member that was killed after the last checkpoint
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))

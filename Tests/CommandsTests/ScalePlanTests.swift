@@ -28,7 +28,7 @@ import Testing
     }
 
     @Test(arguments: [0, 3, 5])
-    func nobodyLeavesUnlessTheClusterShrinks(count: Int) {
+    func noMemberLeavesUnlessTheClusterShrinks(count: Int) {
         let plan = plan(voters: 3, down: [2], count: count)
         #expect(plan.dead.isEmpty && plan.surplus.isEmpty && plan.stayingDown.map(\.id) == [2])
     }

@@ -75,7 +75,7 @@ struct JSONMessageTests {
                 == #"{"header":{},"watch_id":"-1","cancel_reason":"a\"b\\c\n\u0001<€"}"#)
     }
 
-    @Test("requests come back as they were, through JSON")
+    @Test("requests round-trip, through JSON")
     func requestsRoundTrip() throws {
         var random = WireRandom(seed: 2026)
         for _ in 0..<300 {
@@ -174,7 +174,7 @@ struct JSONMessageTests {
         }
     }
 
-    @Test("random bytes, and bodies with random damage, never trap")
+    @Test("random bytes, and bodies with random corruption, never trap")
     func corruption() throws {
         var random = WireRandom(seed: 99)
         for _ in 0..<3_000 {

@@ -48,7 +48,7 @@ struct WireBytesTests {
         #expect(put.value.withUnsafeBytes { UInt(bitPattern: $0.baseAddress) } == base + 7)
     }
 
-    @Test("reading past the end is a programmer's mistake, although the storage goes on")
+    @Test("reading past the end is a programming error, although the storage extends further")
     func bounds() async {
         await #expect(processExitsWith: .failure) {
             _ = Bytes(storage: [1, 2, 3], range: 0..<1)[1]

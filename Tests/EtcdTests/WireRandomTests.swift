@@ -14,7 +14,7 @@ struct WireRandomTests {
         #expect(try Message(decoding: message.encoded()) == message)
     }
 
-    @Test("requests come back as they were", arguments: 0..<8 as Range<UInt64>)
+    @Test("requests round-trip", arguments: 0..<8 as Range<UInt64>)
     func requests(seed: UInt64) throws {
         var random = WireRandom(seed: seed)
         for _ in 0..<100 {
@@ -61,7 +61,7 @@ struct WireRandomTests {
             version: random.int64(), value: random.bytes(), lease: random.int64())
     }
 
-    @Test("range answers come back as they were, and their length is known beforehand")
+    @Test("range responses round-trip, and their length is known beforehand")
     func ranges() throws {
         var random = WireRandom(seed: 21)
         for _ in 0..<300 {
@@ -86,7 +86,7 @@ struct WireRandomTests {
         }
     }
 
-    @Test("watch answers come back as they were, and their length is known beforehand")
+    @Test("watch responses round-trip, and their length is known beforehand")
     func watches() throws {
         var random = WireRandom(seed: 22)
         for _ in 0..<300 {
@@ -119,7 +119,7 @@ struct WireRandomTests {
         }
     }
 
-    @Test("transaction answers come back as they were, with any nesting")
+    @Test("transaction responses round-trip, with any nesting")
     func txns() throws {
         var random = WireRandom(seed: 23)
         for _ in 0..<300 {
@@ -162,7 +162,7 @@ struct WireRandomTests {
         for response in responses {
             switch response {
             case .none:
-                Issue.record("a transaction without an answer")
+                Issue.record("a transaction without a response")
             case .range(let range):
                 output.openResponseOp(.range)
                 output.content.beginRangeResponse(range.header?.value ?? .empty)
@@ -206,7 +206,7 @@ struct WireRandomTests {
         #expect(accepted > 0)
     }
 
-    @Test("no damage to a real message makes a decoder trap", arguments: 0..<4 as Range<UInt64>)
+    @Test("no corruption of a real message makes a decoder trap", arguments: 0..<4 as Range<UInt64>)
     func corruption(seed: UInt64) {
         var random = WireRandom(seed: seed)
         var accepted = 0

@@ -92,7 +92,7 @@ struct WireReaderTests {
         }
     }
 
-    @Test("field number 0, and one above the greatest, are refused")
+    @Test("field number 0, and one above the maximum, are refused")
     func fieldNumbers() {
         #expect(throws: WireError.badFieldNumber(offset: 0)) {
             try decode(StatusRequest.self, "0000")

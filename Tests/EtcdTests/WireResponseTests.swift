@@ -1,5 +1,5 @@
-// WireResponseTests.swift: answers against bytes that another protobuf implementation made.
-// Belongs here: known answers of every response encoder. Never here: random ones (WireRandomTests).
+// WireResponseTests.swift: responses against bytes that another protobuf implementation made.
+// Belongs here: test vectors of every response encoder. Never here: random ones (WireRandomTests).
 // Source: Google's protobuf for Python, from definitions written after etcd's .proto files.
 
 import Testing
@@ -8,7 +8,7 @@ import Testing
 @testable import Etcd
 @testable import EtcdTestSupport
 
-@Suite("wire responses: known answers")
+@Suite("wire responses: test vectors")
 struct WireResponseTests {
     private let header = ResponseHeader(
         clusterID: 0xcdf8_1819_4e3a_8c32, memberID: 0x8e9e_05c5_2164_694d, revision: 42, raftTerm: 3
@@ -33,7 +33,7 @@ struct WireResponseTests {
         #expect(writer.take() == bytesOfHex(hex), sourceLocation: sourceLocation)
     }
 
-    @Test("header: in front of every answer, and present even when it is empty")
+    @Test("header: in front of every response, and present even when it is empty")
     func headers() {
         expect(headerHex) { $0.headerOnlyResponse(header) }
         expect("0a00") { $0.headerOnlyResponse(.empty) }
@@ -89,7 +89,7 @@ struct WireResponseTests {
         }
     }
 
-    @Test("txn: one answer of each kind, one of them nested")
+    @Test("txn: one response of each kind, one of them nested")
     func txns() {
         let inner = ResponseHeader.inTxn(revision: 43)
         var responses = DeferredLengths()
@@ -157,7 +157,7 @@ struct WireResponseTests {
         }
     }
 
-    @Test("lease: every answer, empty keys and id 0 included")
+    @Test("lease: every response, empty keys and id 0 included")
     func leases() {
         expect(
             headerHex
@@ -205,7 +205,7 @@ struct WireResponseTests {
         }
     }
 
-    @Test("maintenance and health: the other answers")
+    @Test("maintenance and health: the other responses")
     func maintenance() {
         expect(
             headerHex
@@ -242,7 +242,7 @@ struct WireResponseTests {
         expect("0801") { $0.healthCheckResponse(.serving) }
     }
 
-    @Test("cluster: the member list, and the answer to an added member")
+    @Test("cluster: the member list, and the response to an added member")
     func clusters() {
         let n1 = WireMember(
             id: 1 << 63, name: "n1", peerURLs: ["http://a:2380"],
@@ -260,7 +260,7 @@ struct WireResponseTests {
         ) { $0.memberAddResponse(header, added: added, members: [added]) }
     }
 
-    @Test("cluster: members read the answers that clients get")
+    @Test("cluster: members read the responses that clients get")
     func readClusters() throws {
         let header = ResponseHeader(
             clusterID: 1 << 63, memberID: 2, revision: 0, raftTerm: 3)

@@ -81,7 +81,7 @@ struct WireWriterTests {
         }
     }
 
-    // Without this, a nested transaction's answer of 64 MiB is moved at each of 127 levels, and its leader is deposed
+    // Without this, a nested transaction's response of 64 MiB is moved at each of 127 levels, and its leader is deposed
     // meanwhile.
     @Test(
         "deferred lengths: the end of a message moves nothing of what is in it",

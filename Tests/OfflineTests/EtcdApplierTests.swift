@@ -61,7 +61,7 @@ import Testing
 
     // MARK: transactions
 
-    @Test("applier: what each release allows is carried out, what none does is refused")
+    @Test("applier: what each release allows is executed, what none does is refused")
     func common() throws {
         let (put, other) = (PutRequest(key: "/a"), PutRequest(key: "/b"))
         #expect(try applier.apply(.put(put), by: user("u")) == .applied)
@@ -220,7 +220,7 @@ import Testing
         #expect(try applier.apply(add, by: user("root")) == .refused)
     }
 
-    @Test("applier: without auth nobody is asked who it is")
+    @Test("applier: without auth no user is checked")
     func withoutAuth() throws {
         #expect(try applier.apply(.auth(.disable), by: user("root")) == .applied)
         let put = PutRequest(key: "/b", lease: 7)

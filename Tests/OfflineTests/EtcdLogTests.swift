@@ -1,4 +1,4 @@
-// EtcdLogTests.swift: etcd's log, made by hand: what counts, what is torn, what is damaged.
+// EtcdLogTests.swift: etcd's log, made by hand: what counts, what is torn, what is corrupted.
 // Belongs here: EtcdLog and EtcdReplay's choice. Never here: logs of etcd itself (Tests/Conformance).
 
 import CChecksum
@@ -105,7 +105,7 @@ import Testing
         #expect(log.entries.last?.term == 2)
     }
 
-    @Test("log: the checksum goes on from one file to the next")
+    @Test("log: the checksum is chained from one file to the next")
     func files() throws {
         var first = Writer()
         first.entry(1)
@@ -124,7 +124,7 @@ import Testing
     }
 
     @Test(
-        "log: sectors that were never written are a torn end, other bytes that are wrong are damage"
+        "log: sectors that were never written are a torn end, other bytes that are wrong are corruption"
     )
     func sectors() throws {
         var writer = Writer()
@@ -144,7 +144,7 @@ import Testing
     }
 
     @Test(
-        "log: a cut at any byte leaves what was whole before, and is damage in any file but the last"
+        "log: a cut at any byte leaves what was whole before, and is corruption in any file but the last"
     )
     func torn() throws {
         var writer = Writer()
@@ -166,7 +166,7 @@ import Testing
             reason { _ = try EtcdLog([torn, last.file], after: 0) }.contains("corrupt at offset"))
     }
 
-    @Test("log: a flipped byte before the end is damage, with its offset")
+    @Test("log: a flipped byte before the end is corruption, with its offset")
     func corrupt() throws {
         var writer = Writer()
         for index in 1...20 { writer.entry(UInt64(index), Self.put("key-\(index)")) }
@@ -187,8 +187,8 @@ import Testing
         #expect(seen > writer.bytes.count / 2)
     }
 
-    @Test("log: a length that was damaged is no torn end, also in the last record")
-    func damagedLength() throws {
+    @Test("log: a length that was corrupted is no torn end, also in the last record")
+    func corruptLength() throws {
         var writer = Writer()
         for index in 1...4 { writer.entry(UInt64(index), Self.put("key-\(index)")) }
         let last = writer.bytes.count
@@ -234,7 +234,7 @@ import Testing
     }
 
     // Without this, each import ends with "a batch this large".
-    @Test("replay: more bytes than the store takes at once are carried out in several batches")
+    @Test("replay: more bytes than the store takes at once are executed in several batches")
     func manyBytes() throws {
         var random = WireRandom(seed: 3)
         let value = Bytes((0..<100_000).map { _ in UInt8(truncatingIfNeeded: random.next()) })
@@ -303,7 +303,7 @@ import Testing
         writer.entry(3, Self.put("a"))
         let replay = try EtcdReplay(try EtcdLog([writer.file], after: 0), after: 0, path: "wal")
         #expect(replay.steps.map(\.entry) == [3])
-        // Nothing else is taken for one: it could be a write that somebody was told to be done.
+        // Nothing else is taken for one: it could be a write that was acknowledged.
         var broken = ProtoWriter()
         broken.message(4, PutRequest(key: "a"))
         broken.uint64(100, 1)
@@ -356,7 +356,7 @@ import Testing
             }
         }
         #expect(hashes[0] == hashes[1])
-        // And none tells that two passwords are the same.
+        // And none reveals that two passwords are the same.
         #expect(Set(hashes[0]).count == 3 && !hashes[0].contains(""))
     }
 
@@ -423,7 +423,7 @@ import Testing
         let text = reason { try replay.run(on: builder, cluster: cluster) }
         #expect(text.contains("wal: entry 12 cannot be applied exactly"), "\(text)")
         #expect(text.contains("Start etcd on this directory once"), "\(text)")
-        // All before it was carried out: one revision for each put, and none for the one that was refused.
+        // All before it was executed: one revision for each put, and none for the one that was refused.
         let keys = try KeyReader(connection: builder.openConnection())
         #expect(try keys.currentRevision() == 4)
     }

@@ -26,7 +26,7 @@ import Testing
             value: "v", lease: 9)
     }
 
-    @Test("record: a put, a deletion and a raised revision are told apart")
+    @Test("record: a put, a deletion and a raised revision are distinguished")
     func kinds() throws {
         let place = EtcdRevision(main: 5, sub: 2).bytes
         guard case .put(let put, let at) = try change(place, Self.record().encoded()) else {

@@ -82,7 +82,7 @@ import Testing
         #expect(text.isEmpty, "\(text)")
     }
 
-    @Test("import: NOSPACE of several members becomes one alarm, which ends once there is room")
+    @Test("import: NOSPACE of several members becomes one alarm, which clears once there is space")
     func alarms() throws {
         let rows = [
             AlarmRow(member: 5, kind: AlarmType.noSpace.rawValue),
@@ -108,7 +108,7 @@ import Testing
     func exportedAlarms() throws {
         let connection = try Connection(path: ":memory:")
         try Schema.create(on: connection)
-        // Given alarms of a full quota, of a full disk and of an operator, and a damaged member
+        // Given alarms of a full quota, of a full disk and of an operator, and a corrupted member
         let (quota, disk): (UInt64, UInt64) = (0xcdf8_1819_4e3a_8c32, 6)
         let lasting = [
             AlarmRow(member: 6, kind: AlarmType.corrupt.rawValue),
@@ -119,7 +119,7 @@ import Testing
         let meta = MetaTable(connection: connection)
         try meta.set(.quotaAlarm, to: Int64(bitPattern: quota))
         try meta.set(.diskAlarm, to: Int64(bitPattern: disk))
-        // When the store is exported, then etcd has those that somebody has to end
+        // When the store is exported, then etcd has those that must be cleared manually
         let exporter = EtcdExporter(connection)
         var file: [UInt8] = []
         while try exporter.step() { exporter.takeOutput(into: &file) }

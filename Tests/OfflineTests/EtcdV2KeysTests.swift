@@ -1,5 +1,5 @@
 // EtcdV2KeysTests.swift: the tree of etcd's API v2 on its way into a store, as etcd would have it.
-// Belongs here: what its JSON and its log say, damaged and hostile too. Never here: directories of etcd
+// Belongs here: what its JSON and its log say, corrupted and hostile too. Never here: directories of etcd
 // (Tests/Conformance/test_migrate_v2.py).
 // Source: as in EtcdV2Snapshot.swift and EtcdV2Request.swift.
 
@@ -90,7 +90,7 @@ import Testing
         #expect(EtcdV2Snapshot().nodes == nil)
     }
 
-    @Test("v2 from etcd: requests behind the snapshot are carried out or refused as by etcd")
+    @Test("v2 from etcd: requests behind the snapshot are executed or refused as by etcd")
     func requests() throws {
         let steps: [(EtcdV2Request, Int)] = [
             (request("PUT", "/1/c/d/e") { $0.value = "new" }, 3),
@@ -164,7 +164,7 @@ import Testing
         #expect(text.contains("/new") && text.contains("/created") && !text.contains("\"/a\""))
     }
 
-    @Test("v2 from etcd: a member tells of itself in etcd's own part of the tree alone")
+    @Test("v2 from etcd: a member publishes its attributes in etcd's own part of the tree alone")
     func memberAttributes() throws {
         let json = #"""
             {"Root":{"Children":{"0":{"Children":{"members":{"Children":{"7":{"Children":{
@@ -182,7 +182,7 @@ import Testing
         #expect(try keys.members().rows.map(\.name) == ["one"])
     }
 
-    @Test("v2 from etcd: a key lives on for what was left, by the last time that the log tells")
+    @Test("v2 from etcd: a key keeps its remaining TTL, as of the last timestamp in the log")
     func timesToLive() throws {
         let second: Int64 = 1_000_000_000
         func left(_ requests: EtcdV2Request...) throws -> Int64 {
@@ -200,7 +200,7 @@ import Testing
         #expect(try left(put) == 20 * second)
     }
 
-    @Test("API v2: a dump of the tree is the answer to who reads everything, in parts")
+    @Test("API v2: a dump of the tree is the response to a full read, in parts")
     func dump() throws {
         let value = Bytes([UInt8](repeating: 0x61, count: 1000))
         var requests = (0..<2000).map { number in

@@ -63,7 +63,7 @@ import Testing
         )
     }
 
-    @Test("builder: the store has what was written, and its member goes on from there")
+    @Test("builder: the store has what was written, and its member continues from there")
     func whole() throws {
         let disk = FaultyDisk()
         try build(disk)
@@ -234,7 +234,7 @@ import Testing
     // Without this, each start goes well, and minutes later the first checkpoint ends the node.
     @Test("store: no start on a slot of db.meta that can be neither read nor written")
     func lostSlot() throws {
-        // Given a disk that does not give back the older slot
+        // Given a disk that cannot read the older slot
         let disk = FaultyDisk()
         try build(disk)
         disk.spoil("data/db.meta", 0..<1)
@@ -272,9 +272,9 @@ import Testing
         }
     }
 
-    @Test("store: only a directory with a member's data has data, whoever owned it")
+    @Test("store: only a directory with a member's data has data, regardless of its owner")
     func hasData() throws {
-        // Given a founder that was refused before it took part in anything
+        // Given an initial member that was refused before it took part in anything
         let blank = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: blank)
         #expect(try !directory.hasData())
@@ -298,7 +298,7 @@ import Testing
         }
     }
 
-    @Test("builder: a full disk ends it, and space lets it begin anew")
+    @Test("builder: it fails on a full disk, and can restart once there is space")
     func full() throws {
         let disk = FaultyDisk()
         disk.setCapacity(20_000)

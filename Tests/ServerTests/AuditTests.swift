@@ -1,6 +1,6 @@
 // AuditTests.swift: lines of the audit log, and what becomes of them.
 // Belongs here: what is shown and what never is, the bounds of the buffer, rotation.
-// Never here: which calls are written down (Tests/Conformance/test_audit.py).
+// Never here: which calls are logged (Tests/Conformance/test_audit.py).
 
 import Foundation
 import Logging
@@ -127,7 +127,8 @@ import Transport
         #expect(full.hasSuffix(#""error":"no \"such\""}"# + "\n"))
     }
 
-    @Test("answer: the line of a change tells its revision, and whether a transaction succeeded")
+    @Test(
+        "response: the line of a change reports its revision, and whether a transaction succeeded")
     func responses() throws {
         let path = try Self.folder() + "/audit"
         let log = try AuditLog(.file(path: path), rotation: .never) { _ in }
@@ -158,24 +159,24 @@ import Transport
         #expect(lines[3].hasSuffix(#""code":"OK"}"#))
     }
 
-    @Test("expiry: a lease whose time is over tells which keys went, once that is agreed")
+    @Test("expiry: a lease expiry reports the deleted keys once it is committed")
     func expiry() throws {
         // Given two leases, one with more keys than are shown, and 43 revisions
         let rig = try ReplicaRig.started()
-        var told: [LeaseExpiry] = []
-        rig.replica.leaseExpired = { told.append($0) }
+        var reported: [LeaseExpiry] = []
+        rig.replica.leaseExpired = { reported.append($0) }
         for id in [5, 6] as [Int64] { rig.send(.leaseGrant(LeaseGrantRequest(ttl: 10, id: id))) }
         for key in ["b", "a"] { rig.send(.put(key, "secret", lease: 5)) }
         for number in 0..<40 { rig.send(.put("k\(number)", "secret", lease: 6)) }
         rig.settle()
-        // When their time is over, then nothing is told before the log has it
+        // When they expire, then nothing is reported before the log has it
         rig.turn(after: 10_000)
-        #expect(told.isEmpty)
+        #expect(reported.isEmpty)
         rig.settle()
-        try #require(told.map(\.lease) == [5, 6])
-        #expect(told.map(\.revision) == [44, 45])
-        #expect(told[1].keyCount == 40 && told[1].keys.count == LeaseExpiry.keysMax)
-        let line = text(AuditRecord.expired(told[0], at: WallTime(millisecondsSince1970: 0)))
+        try #require(reported.map(\.lease) == [5, 6])
+        #expect(reported.map(\.revision) == [44, 45])
+        #expect(reported[1].keyCount == 40 && reported[1].keys.count == LeaseExpiry.keysMax)
+        let line = text(AuditRecord.expired(reported[0], at: WallTime(millisecondsSince1970: 0)))
         #expect(
             line == #"{"ts":"1970-01-01T00:00:00.000Z","event":"expired","lease":5,"revision":44,"#
                 + #""count":2,"keys":[{"key":"a"},{"key":"b"}]}"# + "\n")
@@ -197,7 +198,7 @@ import Transport
         }
     }
 
-    @Test("log: what does not fit is dropped, counted and told")
+    @Test("log: what does not fit is dropped, counted and reported")
     func dropped() throws {
         let path = try Self.folder() + "/audit"
         let log = try AuditLog(.file(path: path), rotation: .never) { _ in }
@@ -207,15 +208,15 @@ import Transport
         log.stop(within: patienceNanoseconds)
         let lines = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n")
         let kept = lines.filter { $0.hasPrefix("x") }
-        let told = lines.filter { $0.hasPrefix("{") }.compactMap { line in
+        let reported = lines.filter { $0.hasPrefix("{") }.compactMap { line in
             line.split(separator: "\"count\":").last.flatMap { UInt64($0.dropLast()) }
         }
         #expect(kept.allSatisfy { $0.utf8.count == (1 << 20) - 1 })
         #expect(UInt64(kept.count) + log.droppedLines == 200)
-        #expect(told.reduce(0, +) == log.droppedLines)
+        #expect(reported.reduce(0, +) == log.droppedLines)
     }
 
-    @Test("log: an output that takes nothing costs lines, not the process, and is told once")
+    @Test("log: a failing output drops lines without stopping the process, and is reported once")
     func failing() throws {
         let failures = Mutex<[String]>([])
         let log = try AuditLog(.file(path: "/dev/full"), rotation: .never) { reason in

@@ -134,9 +134,9 @@ import Testing
         try rig.writer(dataDirectory: rig.folder, disk: disk).checkSpace(for: backup)
     }
 
-    // After a restore a cluster has another ID. Its old backups stay, and leave no space for new ones unless somebody
-    // is told.
-    @Test("backup: where there is no space, it is told how many are of other clusters")
+    // After a restore a cluster has another ID. Its old backups stay, and leave no space for new ones unless the user
+    // is warned.
+    @Test("backup: when the disk is full, the number of backups from other clusters is reported")
     func foreignBackups() throws {
         let rig = try Rig()
         for cluster in [BackupTests.identity.clusterID, 0xc2, 0xc3] {
@@ -268,7 +268,7 @@ import Testing
         #expect(try rig.files.count == 2)
     }
 
-    @Test("backup: whose turn comes goes on from the newest one in the directory")
+    @Test("backup: the next member to back up continues from the newest backup in the directory")
     func turns() throws {
         let rig = try Rig()
         let turn = Turn()
@@ -286,7 +286,7 @@ import Testing
 
     // Without this, a cluster that comes up empty, for its disk is not mounted, removes the backups of all that is on
     // it.
-    @Test("backup: those of another cluster that the same flags began stay, and are told of")
+    @Test("backup: backups from another incarnation of the cluster are kept and reported")
     func otherBeginning() throws {
         let rig = try Rig()
         let time: Int64 = 1_000_000_000
@@ -333,7 +333,7 @@ import Testing
 
     // If the server of a network disk is gone, old pages fill the memory without this, until followers take no more
     // entries.
-    @Test("backup: pages are taken back from one whose disk hangs, and that is told once")
+    @Test("backup: pages are reclaimed from a backup whose disk hangs, and that is reported once")
     func hangingWrite() throws {
         let rig = try Rig()
         let disk = HangingDisk()
@@ -357,7 +357,7 @@ import Testing
     }
 
     // Without this, the process never ends.
-    @Test("backup: a stop does not wait for a disk that hangs, but whoever comes next does")
+    @Test("backup: a stop does not wait for a disk that hangs, but the successor does")
     func stopWhileHanging() throws {
         let rig = try Rig()
         let disk = HangingDisk()
@@ -384,7 +384,7 @@ import Testing
     }
 }
 
-/// A disk whose files take nothing until they are told to.
+/// A disk whose writes block until the test releases them.
 private final class HangingDisk: Disk {
     private let disk = PosixDisk()
     /// Given when the first write has come.

@@ -1,4 +1,4 @@
-// BootstrapperTests.swift: what a member without data does when members do not answer, or answer oddly.
+// BootstrapperTests.swift: what a member without data does when members do not respond, or respond oddly.
 // Belongs here: asking, and asking again. Never here: decisions (BootstrapPlanTests).
 // Source: Rules.md K10; Replication.md, "Membership": an id whose data was lost must not be used again.
 
@@ -13,7 +13,7 @@ import TestSupport
 @testable import SettingsTestSupport
 
 @Suite struct BootstrapperTests {
-    /// A cluster that replaces members, and whose first answer to that is lost.
+    /// A cluster that replaces members, and whose first response to that is lost.
     private final class Cluster {
         private var id: UInt64 = 2
         private(set) var requestCount = 0
@@ -44,8 +44,8 @@ import TestSupport
     }
 
     // Without this, it asks for the old id a hundred times, of which the cluster knows nothing any more, and gives up.
-    @Test("rejoin: a member whose new identity was lost on the way finds it, and starts")
-    func lostAnswer() throws {
+    @Test("rejoin: a member whose new identity was lost in transit finds it, and starts")
+    func lostResponse() throws {
         let cluster = Cluster()
         let configuration = try loadConfiguration(
             "--name=b", "--initial-cluster-state=existing",
@@ -62,10 +62,10 @@ import TestSupport
         #expect(cluster.requestCount == 2)
     }
 
-    // Without this, it takes the first answer, of a member that has been away since before this one first started, and
-    // votes once more under its old id.
-    @Test("rejoin: who lost its disk asks until the leader answers, whatever others still know")
-    func oldAnswer() throws {
+    // Without this, it takes the first response, of a member that has been away since before this one first started,
+    // and votes once more under its old id.
+    @Test("rejoin: a member that lost its disk ignores stale responses and waits for the leader's")
+    func staleResponse() throws {
         func response(isOld: Bool) -> [UInt8] {
             let members = ["a", "b", "c"].enumerated().map { (place, name) in
                 WireMember(
@@ -103,7 +103,7 @@ import TestSupport
         #expect(rounds == 2)
     }
 
-    /// Starts member b; by default nobody answers.
+    /// Starts member b; by default no peer responds.
     private func claim(
         _ state: String, in directory: DataDirectory,
         cluster: String = "a=http://a:1,b=http://b:1",
@@ -120,11 +120,12 @@ import TestSupport
     }
 
     // Without this, it waits for other initial members for ever, whatever its flags say.
-    @Test("bootstrap: a founder that came to nothing does as it is told later, one with data not")
-    func founderBeginsAnew() throws {
+    @Test(
+        "bootstrap: new settings apply after a failed bootstrap, but not once the member has data")
+    func initialMemberStartsOver() throws {
         let disk = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
-        // Given one that was told a wrong URL, and goes on with that
+        // Given one that was given a wrong URL, and keeps using it
         let wrong = "a=http://z:1,b=http://b:1"
         let stuck = try claim("new", in: directory, cluster: wrong)
         #expect(try claim("new", in: directory, cluster: wrong) == stuck)
@@ -145,7 +146,7 @@ import TestSupport
 
     // Without this, two that have lost their disks found an empty cluster as soon as the third, which refuses them, is
     // stopped.
-    @Test("bootstrap: a founder that was refused founds nothing later, when nobody is there")
+    @Test("bootstrap: a refused initial member does not bootstrap later when no peer is reachable")
     func refusalStays() throws {
         let disk = FaultyDisk()
         let cluster = Cluster()
@@ -156,7 +157,7 @@ import TestSupport
         }
         #expect(refusal?.description.contains(words) == true)
         #expect(String(decoding: disk.contents("data/REFUSED"), as: UTF8.self).contains(words))
-        // When the power fails, and then nobody answers
+        // When the power fails, and then no peer responds
         let directory = try DataDirectory(path: "data", disk: disk.afterCrash(.nothing))
         let again = #expect(throws: NodeError.self) { try claim("new", in: directory) }
         #expect(again?.description.contains("(data/REFUSED)") == true)
@@ -167,7 +168,9 @@ import TestSupport
         #expect(try !directory.wasBootstrapRefused())
     }
 
-    @Test("bootstrap: a refusal counts also if a crash has left the founder's identity beside it")
+    @Test(
+        "bootstrap: a refusal counts also if a crash has left the initial member's identity beside it"
+    )
     func interruptedRefusal() throws {
         let disk = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
@@ -178,7 +181,7 @@ import TestSupport
     }
 
     // Without this, it rejoins on top of the data, under a fresh identity.
-    @Test("bootstrap: data without the file that says whose is refused before anybody is asked")
+    @Test("bootstrap: data without an identity file is refused before any peer is queried")
     func identityMissing() throws {
         let disk = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: disk)

@@ -1,4 +1,4 @@
-// CallObserverTests.swift: which messages of a stream the audit log tells of.
+// CallObserverTests.swift: which messages of a stream the audit log records.
 // Belongs here: Audit/CallObserver.swift alone. Never here: the lines (AuditTests.swift), whole calls
 // (Tests/Conformance/test_audit.py).
 
@@ -13,7 +13,7 @@ import Transport
 @testable import Settings
 
 @Suite struct CallObserverTests {
-    @Test("audit: a watch is told wherever in its message it is asked for, and nothing else is")
+    @Test("audit: only watch creation is logged, wherever it appears in the message")
     func watches() throws {
         let path = NSTemporaryDirectory() + "martlet-observer-\(UUID().uuidString)"
         let log = try AuditLog(.file(path: path), rotation: .never) { Issue.record("\($0)") }

@@ -40,7 +40,7 @@ import Transport
             metrics.server.clientRequests.counter([release, "unary"]).value
         }
         #expect([count("other"), count("3.5"), count("3.6.0-alpha.0")] == [4, 1, 1])
-        // Both kinds of calls of these three, and of clients that tell no release.
+        // Both kinds of calls of these three, and of clients that report no release.
         #expect(metrics.server.clientRequests.series.count == 2 * 4)
     }
 

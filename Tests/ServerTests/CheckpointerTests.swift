@@ -51,7 +51,7 @@ private final class CheckpointDriver {
 }
 
 @Suite struct CheckpointerTests {
-    /// What the work told the replica.
+    /// What the work reported to the replica.
     private final class News: Sendable {
         private let list = Mutex<[ReplicaNotification]>([])
 
@@ -172,7 +172,7 @@ private final class CheckpointDriver {
         #expect(rig.pages.checkpointState == rig.pages.committedState)
     }
 
-    @Test("disk full: log that is kept for members that lag goes before any checkpoint is written")
+    @Test("disk full: log retained for lagging members is deleted before any checkpoint is written")
     func logIsReleased() throws {
         let rig = try filled(values: 24)
         let checkpoint = try #require(try rig.pages.beginCheckpoint())
@@ -194,9 +194,9 @@ private final class CheckpointDriver {
 
     // Without this, the disk is full each time the log has grown to what is kept of it, and puts are refused for a
     // while.
-    @Test("disk full: log that is kept for members that lag goes before any put is refused")
+    @Test("disk full: log retained for lagging members is deleted before any put is refused")
     func keptLogGoesFirst() throws {
-        // Given a disk without room for all the log that would be kept
+        // Given a disk without space for all the log that would be kept
         let disk = FaultyDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 1 << 20)
         let rig = try ReplicaRig(disk: disk, segmentBytes: 1 << 20, retainedBytes: 16 << 20)
@@ -248,7 +248,7 @@ private final class CheckpointDriver {
     }
 
     // With an attempt each second, the intents of all of them use up what the log has left.
-    @Test("disk full: where the disk does not tell, attempts become rare until there is space")
+    @Test("disk full: if free space is unknown, retries back off until there is space")
     func usedUpQuota() throws {
         let rig = try filled(values: 3)
         // Else the log's other thread looks for space as well
@@ -281,7 +281,7 @@ private final class CheckpointDriver {
         let checkpointer = Checkpointer(work(rig))
         let writer = logWriter(rig, for: checkpointer)
         checkpointer.start()
-        // Nor does giving up what was prepared make room.
+        // Nor does discarding what was prepared free any space.
         rig.disk.inject(.full(written: 0), onNext: .write, count: 10)
         checkpointer.stop()
         writer.stop()
@@ -342,7 +342,7 @@ private final class CheckpointDriver {
         #expect(try next.content() == content)
     }
 
-    @Test("scrub: a bad page that memory has is written anew; of any other the replica is told")
+    @Test("scrub: a corrupt page is rewritten from memory if cached, else reported to the replica")
     func scrub() throws {
         let rig = try filled(values: 1)
         while try !rig.checkpointStep(pages: 1024) { rig.settle() }

@@ -1,5 +1,5 @@
 // DiskReadThreadTests.swift: reads that wait for the disk while their caller stays active.
-// Belongs here: the handover, with a file that responds when the test lets it. Never here: heartbeats.
+// Belongs here: passing reads between threads, with a file that responds when the test lets it. Never here: heartbeats.
 
 import Dispatch
 import Storage

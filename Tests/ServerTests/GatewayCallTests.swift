@@ -1,4 +1,4 @@
-// GatewayCallTests.swift: when a call over HTTP is read from, how it is answered, who makes it.
+// GatewayCallTests.swift: when a call over HTTP is read from, how it is served, who makes it.
 // Belongs here: Gateway/, mostly without services. Never here: JSON (JSONMessageTests.swift), real connections.
 
 import Logging
@@ -39,10 +39,10 @@ private final class QuietSocket: HTTPStreamSink {
             credentials: Credentials(), headers: [], now: 0)
     }
 
-    // Without this, it is collected whole, whatever its length, and the service is told that the client takes all of
+    // Without this, it is collected whole, whatever its length, and the service assumes that the client takes all of
     // it.
-    @Test("WebSocket: a long answer leaves as it is read, as the parts of one message")
-    func longAnswer() throws {
+    @Test("WebSocket: a long response leaves as it is read, as the parts of one message")
+    func longResponse() throws {
         let socket = QuietSocket()
         let call = try call(.range, "/v3/kv/range", on: socket)
         let keys: [[UInt8]] = [[0x12, 3, 0x0a, 1, 65], [0x12, 3, 0x0a, 1, 66]]
@@ -95,7 +95,7 @@ private final class QuietSocket: HTTPStreamSink {
         return Gateway(calls: calls, context: rig.router.context, messageBytesMax: 1 << 20)
     }
 
-    /// Posts a body to the gateway and returns the stream of its answer.
+    /// Posts a body to the gateway and returns the stream of its response.
     private func post(
         _ body: String, to path: String, _ headers: [(String, String)] = [], of gateway: Gateway
     ) -> HTTPStream {
@@ -107,7 +107,7 @@ private final class QuietSocket: HTTPStreamSink {
         return stream
     }
 
-    @Test("a request is not carried out by a leader that comes after its timeout")
+    @Test("a request is not executed by a leader that comes after its timeout")
     func timeout() throws {
         let rig = try RouterRig()
         _ = post(
@@ -115,7 +115,7 @@ private final class QuietSocket: HTTPStreamSink {
         #expect(rig.loop.takeSubmitted().map(\.expires) == [Tick(milliseconds: 100)])
     }
 
-    // Without this, megabytes of small requests are carried out before the loop looks at another connection.
+    // Without this, megabytes of small requests are executed before the loop looks at another connection.
     @Test("after some of the requests in one body the other connections have their turn")
     func manyRequests() throws {
         let rig = try RouterRig()
@@ -134,7 +134,7 @@ private final class QuietSocket: HTTPStreamSink {
         #expect(steps == 3 && stream.isOpen)
     }
 
-    @Test("a client that sends no more is answered, but waits for nothing without an end")
+    @Test("a half-closed client gets its response, but cannot wait indefinitely")
     func halfClosed() throws {
         let gateway = gateway(try RouterRig())
         let put = post(#"{"key":"aw=="}"#, to: "/v3/kv/put", of: gateway)

@@ -22,7 +22,7 @@ struct HeartbeatRouteTests {
     private let append = Message.Body.append(previous: .zero, entries: [], commit: .zero)
     private let heartbeat = Message.Body.heartbeat(commit: .zero, round: .zero)
 
-    @Test("small entries delay nothing; behind large ones the last heartbeat goes twice")
+    @Test("small entries delay nothing; behind large ones the last heartbeat is sent twice")
     func onlyBehindLargeEntries() {
         var route = HeartbeatRoute()
         #expect(takes(&route, bytes: 4_000, [append, heartbeat]) == nil)

@@ -1,4 +1,4 @@
-// LifetimeTests.swift: what a member held is given back when it begins anew within its process.
+// LifetimeTests.swift: a member's resources are freed when it restarts within its process.
 // Belongs here: lifetimes of a whole member. Never here: behaviour.
 // Why: a member that installed a snapshot starts again in place, and the simulator starts thousands.
 
@@ -11,7 +11,7 @@ import TestSupport
 @testable import Server
 
 @Suite struct LifetimeTests {
-    @Test("lifetime: nothing of a member is left when it is let go of")
+    @Test("lifetime: nothing of a member is left when it is released")
     func member() throws {
         weak var replica: Replica?
         weak var pages: PageStore?

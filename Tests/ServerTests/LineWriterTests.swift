@@ -30,7 +30,7 @@ import Testing
         return path
     }
 
-    @Test("stall: nobody waits for a pipe that is not read, and it is told later what it missed")
+    @Test("stall: an unread pipe blocks no writer, and dropped lines are reported later")
     func stall() throws {
         // Given a pipe that nobody reads
         let pipe = try #require(NamedPipe())
@@ -50,10 +50,10 @@ import Testing
         #expect(numbers.count + notices.count == lines.count)
         #expect(numbers == numbers.sorted())
         #expect(numbers.count + dropped == count)
-        let told = notices.compactMap { notice in
+        let reported = notices.compactMap { notice in
             notice.split(separator: "\"count\":\"").last.flatMap { Int($0.dropLast(2)) }
         }
-        #expect(told.reduce(0, +) == dropped)
+        #expect(reported.reduce(0, +) == dropped)
     }
 
     @Test("end: a pipe that is not read keeps neither the process nor the lines of other outputs")
@@ -123,7 +123,9 @@ import Testing
         #expect(new.hasSuffix("2\n"))
     }
 
-    @Test("reopening: where there can be no new file it is told why, and the old one goes on")
+    @Test(
+        "reopening: if no new file can be opened, the error is reported and the old one stays in use"
+    )
     func reopeningFails() throws {
         let folder = try Self.folder()
         let reasons = Mutex<[String]>([])
@@ -137,7 +139,7 @@ import Testing
     }
 }
 
-/// A pipe with a name, which nobody reads until the test does.
+/// A named pipe, which nobody reads until the test does.
 private final class NamedPipe {
     let path: String
     private let descriptor: Int32
@@ -146,7 +148,7 @@ private final class NamedPipe {
         let path = NSTemporaryDirectory() + "martlet-pipe-\(UUID().uuidString)"
         self.path = path
         guard mkfifo(path, 0o600) == 0 else { return nil }
-        // Opening must not wait for somebody who writes; reading must.
+        // Opening must not wait for a writer; reading must.
         descriptor = open(path, O_RDONLY | O_NONBLOCK)
         guard descriptor >= 0, fcntl(descriptor, F_SETFL, 0) == 0 else { return nil }
         // By default a pipe holds 16 memory pages, which is 256 KiB or 1 MiB on some arm64 kernels.
@@ -159,7 +161,7 @@ private final class NamedPipe {
         unlink(path)
     }
 
-    /// Reads until whoever writes has closed the pipe.
+    /// Reads until the writer has closed the pipe.
     func readLines() -> [Substring] {
         var bytes: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 64 << 10)

@@ -12,7 +12,7 @@ import Testing
 
 @Suite
 struct LoopTimerTests {
-    @Test("timer: it is brought forward at once, put off now and then, and goes off")
+    @Test("timer: it is advanced immediately, postponed only occasionally, and fires")
     func moments() throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let fired = group.next().makePromise(of: Void.self)

@@ -213,7 +213,7 @@ import Testing
         #expect(lines(metrics).contains("etcd_server_quota_backend_bytes 1073741824"))
     }
 
-    // Where nobody makes any, the alert on their age would take a 0 for a backup of 1970.
+    // Without scheduled backups, the alert on their age would take a 0 for a backup of 1970.
     @Test("backups: their metrics are there only where some are scheduled")
     func backups() {
         let scheduled = Metrics(identity: identity, methods: [], level: .basic, makesBackups: true)
@@ -373,7 +373,7 @@ import Testing
         #expect(broken == ProcessStatistics())
     }
 
-    @Test("process: this process's own figures are plausible")
+    @Test("process: this process's own metrics are plausible")
     func ownProcess() {
         let statistics = ProcessStatistics.read()
         #expect(statistics.residentBytes > 1_048_576)
@@ -428,7 +428,7 @@ import Testing
             ])
     }
 
-    @Test("counts that clients can drive past their end begin anew, and nothing stops")
+    @Test("counters that clients can overflow wrap around without trapping")
     func wrapping() {
         let histogram = Histogram(.doubling(from: 1, count: 4), unit: .plain)
         let counter = Counter()

@@ -1,5 +1,5 @@
 // OwnCertificatesTests.swift: what is said at a start of certificates that were given.
-// Belongs here: Runtime/OwnCertificates.swift. Never here: when a certificate is about to run out (TransportTests).
+// Belongs here: Runtime/OwnCertificates.swift. Never here: when a certificate is about to expire (TransportTests).
 
 import Foundation
 import Logging
@@ -13,7 +13,7 @@ import Transport
 @testable import SettingsTestSupport
 
 @Suite struct OwnCertificatesTests {
-    @Test("certificates: one that has run out is told of once, whatever it is for")
+    @Test("certificates: an expired certificate is reported once, whatever its purpose")
     func expired() throws {
         let path = NSTemporaryDirectory() + "martlet-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)

@@ -38,7 +38,7 @@ import Transport
             snapshots: snapshots, metrics: metrics, limits: limits, logger: logger, removed: {})
     }
 
-    /// Opens a port of a member, and tells how others find it.
+    /// Opens a port of a member, and returns its address.
     private static func listen(
         _ network: PeerNetwork, port: Int = 0
     ) throws -> (PeerListener, MemberRow) {
@@ -70,13 +70,13 @@ import Transport
         return false
     }
 
-    @Test("probe: members whose clocks differ by more than a second are told of, once a minute")
+    @Test("probe: clock skew of more than a second is reported once a minute")
     func clocks() {
         let second: Int64 = 1_000_000_000
         let lines = LoggedLines()
         let counts = PeerCounts()
         var probe = PeerProbe(of: 0xb2, counts: counts, logger: lines.logger)
-        /// Asks at a moment; the other clock is ahead by `lead`, and the answer needs `trip`.
+        /// Asks at a moment; the other clock is ahead by `lead`, and the response needs `trip`.
         func ask(lead: Int64, trip: Int64 = 0, at start: Int64) {
             let request = PeerProbe.request(at: UInt64(start))
             let response = PeerProbe.response(to: request, timeOfDay: 1_000 * second + start + lead)
@@ -100,8 +100,9 @@ import Transport
         #expect(counts.roundTripSeconds.snapshot().cumulative.last == 6)
     }
 
-    // Without this, one slow answer in five minutes rings etcd's alert.
-    @Test("probe: what is shown of the way is a mean, of which the newest trip is an eighth")
+    // Without this, one slow response in five minutes triggers etcd's alert.
+    @Test(
+        "probe: the reported latency is a moving average that weights the newest round trip by 1/8")
     func meanTrip() {
         let counts = PeerCounts()
         var probe = PeerProbe(of: 0xb2, counts: counts, logger: LoggedLines().logger)
@@ -128,7 +129,9 @@ import Transport
     }
 
     // If they are flushed only where this member has dialed, the other one closes its own, which says nothing.
-    @Test("in the midst of a turn all connections with a member are written to, whoever dialed")
+    @Test(
+        "in the midst of a turn all connections with a member are written to, whichever side dialed"
+    )
     func sendAtOnce() throws {
         let rig = try ReplicaRig.started()
         let groups = (0..<2).map { _ in MultiThreadedEventLoopGroup(numberOfThreads: 1) }
@@ -194,9 +197,9 @@ import Transport
         for group in groups { try group.syncShutdownGracefully() }
     }
 
-    // If the link is gone by the end of the turn that removes the member, nobody tells it, and a client that asks it
-    // for its own removal gets no answer.
-    @Test("K5: a member that was removed is still told so, and only then let go of")
+    // If the link is gone by the end of the turn that removes the member, it is not notified, and a client that asks it
+    // for its own removal gets no response.
+    @Test("K5: a removed member is notified before it is disconnected")
     func removal() throws {
         let rig = try ReplicaRig.started()
         let groups = (0..<2).map { _ in MultiThreadedEventLoopGroup(numberOfThreads: 1) }
@@ -209,7 +212,7 @@ import Transport
             if case .connected(1) = $0 { true } else { false }
         }
         #expect(isConnected)
-        // When a turn takes it out of the table, and then hands over what it has to say
+        // When a turn takes it out of the table, and then sends its messages
         try Self.onLoop(of: leader) {
             leader.update([])
             var traffic = PeerTraffic(member: 1)
@@ -221,8 +224,8 @@ import Transport
             leader.send(&traffic)
         }
         // Then it hears that, and the connection ends
-        let isTold = Self.hears(inboxes[0]) { if case .message = $0 { true } else { false } }
-        #expect(isTold)
+        let isNotified = Self.hears(inboxes[0]) { if case .message = $0 { true } else { false } }
+        #expect(isNotified)
         let isLetGo = Self.hears(inboxes[1]) {
             if case .disconnected(1) = $0 { true } else { false }
         }

@@ -8,7 +8,9 @@ import Testing
 @testable import Settings
 
 @Suite struct RotatingFileTests {
-    @Test("age: an old file goes once its last line is older than it may be, at the start as well")
+    @Test(
+        "age: a rotated file is deleted once its last line exceeds the maximum age, also at startup"
+    )
     func age() throws {
         let folder = NSTemporaryDirectory() + "martlet-rotating-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

@@ -45,7 +45,7 @@ import Testing
         #expect(S3Signature.encoded([("b", "/="), ("a", "")]) == "a=&b=%2F%3D")
     }
 
-    @Test("bucket: a place is read, and what is none is refused")
+    @Test("bucket: valid locations are parsed, and invalid ones are refused")
     func places() throws {
         #expect(try BucketLocation("s3://backups").description == "s3://backups/")
         let place = try BucketLocation("s3://my.backups-2/etcd main/a//")
@@ -77,7 +77,7 @@ import Testing
         }
     }
 
-    @Test("answers: the text of an element, if there is one")
+    @Test("responses: the text of an element, if there is one")
     func elements() {
         let document = Array("<?xml?><A><Code>No</Code><Code>b</Code></A>".utf8)
         #expect(S3Bucket.element("Code", of: document) == "No")

@@ -32,9 +32,9 @@ import Transport
         return source.state.index
     }
 
-    /// Of scenario disk, seed 1000002: the checksums of the own pages are damaged, and without this nothing ever adds
+    /// Of scenario disk, seed 1000002: the checksums of the own pages are corrupted, and without this nothing ever adds
     /// up.
-    @Test("fetch: nothing here is relied on after damage, or when it seemed newer thrice")
+    @Test("fetch: nothing here is relied on after corruption, or when it seemed newer thrice")
     func trust() {
         var corrupt = SnapshotTrust()
         #expect(corrupt.untrustedPages(nil) == nil)
@@ -77,7 +77,7 @@ import Transport
     }
 
     // Without this, only another fetch or the next start looks there: the space of the pages is gone until then.
-    @Test("fetch: what a broken one has left goes once the log has brought the member past it")
+    @Test("fetch: leftovers of a failed fetch are deleted once the member catches up from the log")
     func leftover() throws {
         let leader = try ReplicaRig.started()
         for number in 0..<10 { _ = leader.ask(.put("k\(number)", "v")) }

@@ -23,7 +23,7 @@ import Transport
 @Suite struct StartTests {
     private static let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 
-    @Test("start: a certificate for clients that can't be used is told before there is a member")
+    @Test("start: an unusable certificate for clients is reported before a member is created")
     func certificate() throws {
         let path = NSTemporaryDirectory() + "martlet-\(UUID().uuidString)"
         let configuration = try loadConfiguration(
@@ -48,7 +48,7 @@ import Transport
         #expect(try directory.identity() == nil)
     }
 
-    @Test("start: a file that the disk does not give back is named, and no permissions are blamed")
+    @Test("start: a read error names the file and does not blame permissions")
     func badDisk() {
         let error = NodeError.storage(
             .disk(.failed(path: "d/db.meta", operation: "pread", code: EIO)), directory: "d")
@@ -57,9 +57,9 @@ import Transport
         #expect(!"\(error)".contains("writable"))
     }
 
-    // Without this, whoever has the directory on a network share without locks is told to make it writable, "with space
-    // left in it".
-    @Test("start: only who lacks permission or space is told to get it")
+    // Without this, a user with the directory on a network share without locks is advised to make it writable, "with
+    // space left in it".
+    @Test("start: advice about permissions or space appears only if they are the cause")
     func advice() {
         func text(_ error: DiskError) -> String {
             "\(NodeError.storage(.disk(error), directory: "d"))"
@@ -79,7 +79,7 @@ import Transport
     }
 
     // Without this, a new voter that needs more than 5 s to catch up opens its ports, and refuses nearly everything.
-    @Test("K4: who joins as a voter serves nobody before it votes, a learner does")
+    @Test("K4: a joining voter serves no clients until it can vote, but a learner does")
     func joining() {
         let member = MemberRow(
             id: 1, name: "m1", peerURLs: [], clientURLs: ["http://m1:2379"], role: .voter)
@@ -100,10 +100,10 @@ import Transport
     }
 
     // Without this, a kubelet ends each start that takes longer than its liveness probe waits, and the next begins
-    // anew.
-    @Test("start: before there is a store probes are told that the member lives, then the rest")
+    // again.
+    @Test("start: probes report liveness before the store exists, and full status afterwards")
     func probes() throws {
-        // Given a founder whose others take connections and say nothing
+        // Given an initial member whose peers accept connections but never respond
         let others = try (1...3).map { _ in try #require(SilentPort()) }
         let cluster = others.map { ",m\($0.number)=http://127.0.0.1:\($0.number)" }.joined()
         let path = NSTemporaryDirectory() + "martlet-\(UUID().uuidString.prefix(8))"
@@ -138,7 +138,7 @@ import Transport
         let succeeded = early.map { $0.hasPrefix("HTTP/1.1 200 ") }
         #expect(succeeded == [true, true, false, false, false])
         #expect(early.suffix(3).allSatisfy { $0.contains("the member is starting") })
-        // And the same port tells more once there is a store
+        // And the same port reports more once there is a store
         try node.start()
         defer { node.stop() }
         var health = ""
@@ -147,7 +147,7 @@ import Transport
         }
     }
 
-    @Test("stop: a founder waits for no answer of the others")
+    @Test("stop: an initial member does not wait for its peers to respond")
     func initialMember() throws {
         // Given others who take connections and say nothing
         let silent = try #require(SilentPort())
@@ -187,7 +187,7 @@ import Transport
         let relay = SystemThread {
             let (first, second) = (proxy.take(), proxy.take())
             if number == 2 { close(second) }
-            proxy.passOn(number == 1 ? second : first, to: path)
+            proxy.forward(number == 1 ? second : first, to: path)
             if number == 1 { close(first) }
         }
         // When the member is asked once
@@ -195,7 +195,7 @@ import Transport
         client.timeoutSeconds = 120
         let url = try #require(EndpointURL(valid: "http://127.0.0.1:\(proxy.number)"))
         let response = client.sendRequest(url, .migrationRequest, [1, 2, 3])
-        // Then the other connection brings the answer
+        // Then the other connection brings the response
         #expect(response == [3, 2, 1])
         relay.join()
         member.close()
@@ -204,9 +204,9 @@ import Transport
 }
 
 extension StartTests {
-    // If another member is replaced while one is away, that one answers nothing to the new one without this, and both
+    // If another member is replaced while one is away, that one never responds to the new one without this, and both
     // wait for a third.
-    @Test("takeover: who was added while a member was away is answered, and gets its pages")
+    @Test("migration: a member added while another was down gets responses and pages from it")
     func addedMeanwhile() throws {
         // Given a member whose log names three, and that holds pages
         let path = NSTemporaryDirectory() + "martlet-\(UUID().uuidString.prefix(8)).peers"
@@ -237,7 +237,7 @@ extension StartTests {
             let request = MigrationChunkRequest.with { ($0.from, $0.digest) = (4, image.digest) }
             return client.sendRequest(url, .migrationChunk, request.encoded())
         }
-        // When one asks whom it does not name, then it gets no answer as long as it shows too little
+        // When an unlisted member asks, then it gets no response without sufficient evidence
         var request = MigrationRequest.sample(from: 4, .vote, ballot: 1, last: 19)
         request.peerURLs = ["http://m4:2380"]
         #expect(agrees(request) == nil)
@@ -253,7 +253,7 @@ extension StartTests {
     }
 }
 
-/// A port where connections are taken by the system, and by nobody else until a test does.
+/// A port whose connections stay in the kernel's backlog until a test accepts them.
 private final class SilentPort: Sendable {
     private let descriptor: Int32
     let number: UInt16
@@ -278,8 +278,8 @@ private final class SilentPort: Sendable {
     /// Waits for a connection.
     func take() -> Int32 { accept(descriptor, nil, nil) }
 
-    /// Passes on what both sides of a connection say until one has ended.
-    func passOn(_ caller: Int32, to path: String) {
+    /// Forwards traffic in both directions until one side closes.
+    func forward(_ caller: Int32, to path: String) {
         defer { close(caller) }
         guard let other = UnixClient(path: path) else { return }
         defer { withExtendedLifetime(other) {} }

@@ -8,7 +8,7 @@ import Testing
 @testable import Server
 
 @Suite struct StopTests {
-    @Test("stop: a client that waits for a lock is told, and not waited for")
+    @Test("stop: a client that waits for a lock is notified, and not waited for")
     func lock() throws {
         let running = try RunningNode()
         let (holder, waiter) = (try running.client(), try running.client())
@@ -29,13 +29,13 @@ import Testing
     }
 
     @Test("stop: before a new node begins in the process, no call is waited for")
-    func anew() throws {
+    func restartInProcess() throws {
         // Calls would be waited for 2 s. A machine that is busy with other tests may need as long now and then.
         let isQuick = try (0..<30).contains { _ in try secondsToStop() < 2 }
         #expect(isQuick)
     }
 
-    /// How long a node takes to begin anew while a client does not take its answer.
+    /// How long a node takes to restart while a client does not read its response.
     private func secondsToStop() throws -> Double {
         let running = try RunningNode()
         let client = try running.client()

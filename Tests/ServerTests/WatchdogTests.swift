@@ -1,4 +1,4 @@
-// WatchdogTests.swift: event loops that hang are found, and probes tell of them.
+// WatchdogTests.swift: event loops that hang are found, and probes report them.
 // Belongs here: Runtime/Watchdog.swift on real loops, the texts of /livez and /health. Never here: systemd's socket
 // (Tests/Conformance/test_service.py).
 
@@ -14,9 +14,9 @@ import Testing
 @testable import Settings
 
 @Suite struct WatchdogTests {
-    /// Without this, a replica that hangs in a read of its disk looks healthy: /livez is answered, and the last leader
+    /// Without this, a replica that hangs in a read of its disk looks healthy: /livez is served, and the last leader
     /// stays known.
-    @Test("watchdog: a loop that misses three looks in a row is named, until it goes on")
+    @Test("watchdog: a loop that misses three consecutive checks is reported until it resumes")
     func hangs() throws {
         let path = NSTemporaryDirectory() + "martlet-watchdog-\(UUID().uuidString)"
         defer { unlink(path) }

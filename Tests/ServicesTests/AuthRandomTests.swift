@@ -1,6 +1,6 @@
 // AuthRandomTests.swift: random users ask for random things: nothing beyond what they were given, and all of that.
 // Belongs here: comparing with the model of AuthSupport.swift. Never here: single rules (AuthTests).
-// Source: Rules.md A7, A8, T12, W20, W22. Through the executor as through the front end: what clients reach.
+// Source: Rules.md A7, A8, T12, W20, W22. Through the executor as through the request router: what clients reach.
 
 import Storage
 import Testing
@@ -128,7 +128,7 @@ import Testing
     }
 
     @Test(
-        "through the front end: a user gets what the model allows",
+        "through the request router: a user gets what the model allows",
         arguments: 0..<60 as Range<UInt64>)
     func calls(seed: UInt64) throws {
         var random = WireRandom(seed: seed)
@@ -206,7 +206,7 @@ extension AuthRandomTests.Subject {
     }
 }
 
-/// The keys in an answer to LeaseTimeToLive.
+/// The keys in a response to LeaseTimeToLive.
 private struct DecodedLeaseKeys: WireDecodable {
     var keys: [[UInt8]] = []
 

@@ -16,7 +16,7 @@ import Testing
 @Suite struct AuthTests {
     // MARK: the table of needs
 
-    @Test("table: open are logging in, asking whether one must, health, and what only calls others")
+    @Test("table: login, auth status, health and methods that only call others need no user")
     func open() {
         let open = Method.allCases.filter { $0.access.requirement == .nothing }
         #expect(
@@ -75,7 +75,7 @@ import Testing
 
     // Without this, attaching ten thousand keys reads fifty million.
     @Test(
-        "execution: a lease's keys are read once for whoever may write them, until another is attached"
+        "execution: a lease's keys are read once for users who may write them, until another is attached"
     )
     func keysOfLease() throws {
         let rig = try executor()
@@ -91,7 +91,7 @@ import Testing
         }
         for number in 0..<100 { _ = try cost("k\(number)") }
         #expect(try cost("k") < 100)
-        // Whoever ends the lease deletes a key that only root may write.
+        // Revoking the lease deletes a key that only root may write.
         try rig.run(.put("x", "v", lease: 5), by: Self.root)
         #expect(refusal(rig, .put("k", "v", lease: 5), by: user) == .permissionDenied)
         let revocation = ReplicaRequest.Body.leaseRevoke(LeaseRevokeRequest(id: 5))
@@ -104,7 +104,7 @@ import Testing
         #expect(refusal(rig, revocation, by: user) == .permissionDenied)
     }
 
-    @Test("execution: a user whom the asking member knew by older users is sent back")
+    @Test("execution: a request authenticated at an older auth revision is rejected")
     func staleRevision() throws {
         let rig = try executor()
         let now = rig.executor.auth.revision
@@ -116,12 +116,12 @@ import Testing
         #expect(refusal(rig, .put("b", "1"), by: user(now)) == .permissionDenied)
         #expect(refusal(rig, .put("a", "1"), by: user(now - 1)) == .authRevisionOld)
         #expect(refusal(rig, .delete("a"), by: user(now - 1)) == .authRevisionOld)
-        // Leases go on while users change, as in etcd: whoever holds a lock by one would give it up.
+        // Leases stay alive while users change, as in etcd: otherwise lock holders would lose their locks.
         #expect(
             refusal(rig, .leaseGrant(LeaseGrantRequest(ttl: 9, id: 5)), by: user(now - 1)) == nil)
         try rig.executor.authorize(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)), by: user(now - 1))
-        // But their keys are told by the permissions of now.
-        func told(_ body: ReplicaRequest.Body) -> EtcdError? {
+        // But listing their keys requires current permissions.
+        func errorFor(_ body: ReplicaRequest.Body) -> EtcdError? {
             do throws(RequestFailure) {
                 try rig.executor.authorize(body, by: user(now - 1))
                 return nil
@@ -130,10 +130,11 @@ import Testing
                 return .corrupt
             }
         }
-        #expect(told(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: false))) == nil)
+        #expect(errorFor(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: false))) == nil)
         #expect(
-            told(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: true))) == .authRevisionOld)
-        #expect(told(.leaseLeases) == .authRevisionOld)
+            errorFor(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: true)))
+                == .authRevisionOld)
+        #expect(errorFor(.leaseLeases) == .authRevisionOld)
         #expect(
             refusal(rig, .leaseRevoke(LeaseRevokeRequest(id: 5)), by: user(now - 1))
                 == .authRevisionOld)
@@ -187,7 +188,7 @@ import Testing
         #expect(try AuthTokenTable(connection: rig.connection).all().isEmpty)
     }
 
-    @Test("header: it tells states with other users apart, and keeps the alarms")
+    @Test("header: it distinguishes states with different users, and keeps the alarms")
     func mark() throws {
         let rig = try ExecutorRig()
         var seen: [UInt64] = []
@@ -267,7 +268,7 @@ import Testing
     // MARK: tokens
 
     // Go's client sends its old token along.
-    @Test("token: whoever sends one that has ended can log in all the same")
+    @Test("token: a client that sends an expired token can still log in")
     func tokenEnded() throws {
         let rig = try GuardedRig.enabled()
         let login = AuthenticateRequest(name: "root", password: "r").encoded()
@@ -288,7 +289,7 @@ import Testing
             #expect(call.isOpen && call.messages.isEmpty && call.isPaused)
         }
         guard case .readIndex? = rig.loop.submitted.first?.body else {
-            Issue.record("nobody was asked")
+            Issue.record("no request was submitted")
             return
         }
         // Up to date, there is still no such login
@@ -303,7 +304,7 @@ import Testing
 
     // Without this, anybody can fill the memory while there is no leader: it takes a token that nobody has given out,
     // and no login.
-    @Test("token: messages that wait for one are bounded in bytes, and let go with their calls")
+    @Test("token: messages that wait for one are bounded in bytes, and freed with their calls")
     func tokenAheadBounds() throws {
         let rig = try GuardedRig.enabled()
         rig.rig.status.leadsAsSoleVoter = false
@@ -318,10 +319,10 @@ import Testing
         let tooMany = EtcdError.tooManyRequests.status
         #expect(calls.prefix(7).allSatisfy { $0.isOpen && $0.isPaused })
         #expect(calls.dropFirst(7).allSatisfy { $0.status == tooMany })
-        // A stream that sends on ends, and makes room.
+        // A stream that keeps sending is closed, which frees capacity.
         rig.router.receive(calls[0], .watch, message)
         #expect(calls[0].status == tooMany && rig.router.waiting.count == 6)
-        // Nobody tells the services of a unary call whose client has left.
+        // The services are not notified of a unary call whose client has left.
         calls[6].isOpen = false
         for _ in 0..<15 { rig.loop.pass(milliseconds: 500) }
         #expect(calls[1..<6].allSatisfy { $0.status == EtcdError.timeout.status })
@@ -347,7 +348,7 @@ import Testing
         #expect((0..<3).map { _ in use() } == [1, 0, 0])
     }
 
-    /// With several, each spelling is looked up by itself, and told to the leader as a use.
+    /// With several, each spelling is looked up separately, and reported to the leader as a use.
     @Test("token: it has one spelling")
     func spelling() throws {
         let rig = try GuardedRig.enabled()
@@ -394,7 +395,7 @@ import Testing
         }
     }
 
-    @Test("JWT: what is signed is found valid until it ends, byte for byte")
+    @Test("JWT: a signed token is valid until it expires, and only if unmodified")
     func jwt() throws {
         let method = try #require(JWTMethod("HS256"))
         let key = JWTKey(secret: Array("secret".utf8), method: method)

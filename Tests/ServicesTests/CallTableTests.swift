@@ -1,5 +1,5 @@
-// CallTableTests.swift: tickets of calls: an answer reaches its own call or nobody.
-// Belongs here: CallTable alone. Never here: what an answer does (RequestRouter).
+// CallTableTests.swift: tickets of calls: a response reaches its own call or is dropped.
+// Belongs here: CallTable alone. Never here: what a response does (RequestRouter).
 
 import Testing
 
@@ -12,7 +12,7 @@ import Testing
 @Suite struct CallTableTests {
     private static func tick(_ milliseconds: UInt64) -> Tick { Tick(milliseconds: milliseconds) }
 
-    @Test("tickets: an answer finds its call once")
+    @Test("tickets: a response finds its call once")
     func once() {
         var table = CallTable(loop: 3)
         let (first, second) = (FakeCall(), FakeCall())
@@ -33,7 +33,7 @@ import Testing
         #expect(table.count == 0)
     }
 
-    @Test("L3: answers about a lease keep their order, and hold up none about another")
+    @Test("L3: responses about a lease keep their order, and hold up none about another")
     func keepAliveOrder() {
         let stream = KeepAliveStream(call: FakeCall())
         let numbers = [7, 8, 7, 8].map { stream.addRequest($0) }
@@ -46,7 +46,7 @@ import Testing
         #expect(stream.pendingCount == 0)
     }
 
-    @Test("tickets: a late answer does not reach the next call in the same place")
+    @Test("tickets: a late response does not reach the next call in the same slot")
     func generations() {
         var table = CallTable(loop: 0)
         let (first, second) = (FakeCall(), FakeCall())
@@ -58,7 +58,7 @@ import Testing
         #expect(table.take(new)?.call === second)
     }
 
-    @Test("a connection's requests count until they are answered or overdue, each once")
+    @Test("a connection's requests count until they complete or time out, each once")
     func load() {
         var table = CallTable(loop: 0)
         let load = ConnectionLoad()
@@ -81,7 +81,7 @@ import Testing
         #expect((load.requestCount, load.byteCount) == (0, 0))
     }
 
-    @Test("tickets: one of a place that never was reaches nobody")
+    @Test("tickets: a ticket for a nonexistent slot matches no call")
     func unknown() {
         var table = CallTable(loop: 0)
         #expect(table.take(CallTicket(loop: 0, slot: 0, generation: 0)) == nil)

@@ -38,7 +38,7 @@ import Testing
         rig.router.cancel(call.work)
     }
 
-    @Test("X1: the second waits for the first, and is told when its key is gone")
+    @Test("X1: the second waits for the first, and is notified when its key is gone")
     func waits() throws {
         let rig = try RouterRig()
         grant(rig, 0x10)
@@ -75,7 +75,9 @@ import Testing
         #expect(second.status == nil)
     }
 
-    @Test("X2: a key that is being put when its client leaves goes if the server made its lease")
+    @Test(
+        "X2: a key that is being put when its client leaves is deleted if the server made its lease"
+    )
     func leavesEntering() throws {
         let rig = try RouterRig()
         grant(rig, 0x10)
@@ -117,7 +119,7 @@ import Testing
         let first = rig.call(.lock, lock("a", lease: 0x20))
         rig.settle()
         #expect(first.isOpen)
-        // When the lock is given back, and the second call finds it free before the first one has left
+        // When the lock is released, and the second call finds it free before the first one has left
         _ = rig.call(.unlock, UnlockRequest(key: "a/10").encoded())
         let second = rig.call(.lock, lock("a", lease: 0x20))
         leave(rig, first)
@@ -160,7 +162,7 @@ import Testing
         #expect(call.status == .ok)
     }
 
-    @Test("X3: what goes wrong inside is Unknown with the same text")
+    @Test("X3: internal errors become Unknown with the same text")
     func innerErrors() throws {
         let rig = try RouterRig()
         let unknown = rig.call(.lock, lock("a", lease: 99))
@@ -190,7 +192,7 @@ import Testing
     }
 
     // A key without a lease stays when its owner dies, and nobody else is ever elected.
-    @Test("X5: who proclaims without naming the lease keeps the one that ends the key")
+    @Test("X5: proclaiming without a lease keeps the key's existing lease")
     func proclaimsWithoutLease() throws {
         let rig = try RouterRig()
         grant(rig, 0x10)

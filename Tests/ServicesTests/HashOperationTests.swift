@@ -154,7 +154,7 @@ import TestSupport
         #expect(expected.isEmpty)
     }
 
-    @Test("hash: what came after an old revision is passed over in steps of bounded size")
+    @Test("hash: changes after an old revision are skipped in steps of bounded size")
     func laterChanges() throws {
         let rig = try ReplicaRig.started()
         _ = rig.ask(.put("k", "1"))

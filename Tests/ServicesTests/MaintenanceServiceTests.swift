@@ -1,4 +1,4 @@
-// MaintenanceServiceTests.swift: the short answers of the Maintenance and Health services.
+// MaintenanceServiceTests.swift: the short responses of the Maintenance and Health services.
 // Belongs here: what they say by themselves. Never here: long reads (RouterListTests, RouterSnapshotTests).
 // Source: Rules.md G16, M7, M9, M10.
 

@@ -1,4 +1,4 @@
-// PasswordTests.swift: passwords are hashed as etcd hashes them, at a cost that tells nobody anything.
+// PasswordTests.swift: passwords are hashed as etcd hashes them, at a cost that leaks no information.
 // Belongs here: bcrypt, what is remembered of it, and that passwords stay where they were said. Never here: tokens
 // (AuthTests).
 // Source: Rules.md A; users that etcd 3.5.16 wrote.
@@ -32,7 +32,7 @@ import Testing
         #expect(!PasswordHash.matches(Array("x".utf8), hash.utf8Bytes))
     }
 
-    @Test("bcrypt: what is hashed here is found again, and nothing else")
+    @Test("bcrypt: a generated hash verifies its own password and no other")
     func hashing() throws {
         let salt = Array(0..<16 as Range<UInt8>)
         for password in ["", "a", "pass", "\u{e9}\u{df}", String(repeating: "x", count: 72)] {
@@ -70,7 +70,7 @@ import Testing
         #expect(turns("root", "wrong") == (true, failed))
         #expect(turns("nobody", "r") == (true, failed))
         #expect(turns("root", "r") == (true, .ok))
-        // In use it is remembered for good.
+        // In use it is remembered permanently.
         for _ in 0..<3 {
             #expect(turns("root", "r") == (false, .ok))
             rig.loop.pass(milliseconds: AuthLimits.passwordCacheMilliseconds - 1)
@@ -95,8 +95,10 @@ import Testing
             rig.call(.authenticate, request.encoded()).status == EtcdError.tooManyPasswords.status)
     }
 
-    /// When a member stops, hundreds of clients log in on the others at once: whoever is refused loses its watches.
-    @Test("login: a right password is never said too often at once", arguments: [false, true])
+    /// When a member stops, hundreds of clients log in on the others at once: a refused client loses its watches.
+    @Test(
+        "login: concurrent logins with the correct password are never throttled",
+        arguments: [false, true])
     func storm(isSigned: Bool) throws {
         let method = try #require(JWTMethod("HS256"))
         let key = JWTKey(secret: Array("secret".utf8), method: method)
@@ -153,7 +155,7 @@ import Testing
         }
     }
 
-    @Test("password memory: the one that was unused for longest makes room")
+    @Test("password memory: the least recently used entry is evicted")
     func memory() {
         let memory = PasswordCache()
         let now = Tick(milliseconds: 0)

@@ -1,5 +1,5 @@
 // ReadTxnsTests.swift: transactions that only read go one by one, and leave turns to others.
-// Belongs here: ReadTxns alone. Never here: what a transaction answers (ExecutorTests). Source: Rules.md T4.
+// Belongs here: ReadTxns alone. Never here: what a transaction returns (ExecutorTests). Source: Rules.md T4.
 
 import Storage
 import Testing
@@ -15,7 +15,7 @@ import Testing
         $0.success = [.range(.with { ($0.key, $0.rangeEnd) = ([0], [0]) })]
     }
 
-    /// The part of a front end that reads, on a store with one key.
+    /// The part of a request router that reads, on a store with one key.
     private static func made() throws -> (ReadTxns, RouterRig) {
         let rig = try RouterRig()
         _ = rig.rig.ask(.put("k", "v"))
@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(
-        "one that looks at single keys is answered at once, one with a list in a step of the loop")
+        "one that looks at single keys is served at once, one with a list in a step of the loop")
     func steps() throws {
         let (txns, rig) = try Self.made()
         let (single, list) = (FakeCall(), FakeCall())
@@ -38,7 +38,7 @@ import Testing
         #expect(response.operations.first?.kvs.map(\.value) == ["v"])
     }
 
-    @Test("what waits is bounded in bytes, and who left costs no read")
+    @Test("waiting requests are bounded in bytes, and canceled ones cause no read")
     func bound() throws {
         let (txns, rig) = try Self.made()
         let calls = (0..<5).map { _ in FakeCall() }

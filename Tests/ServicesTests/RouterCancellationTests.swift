@@ -1,5 +1,5 @@
 // RouterCancellationTests.swift: calls that the server cancels, and the state that must be released.
-// Belongs here: bad messages, no leader, full queues. Never here: what a method answers (the services' own tests).
+// Belongs here: bad messages, no leader, full queues. Never here: what a method returns (the services' own tests).
 // Source: Rules.md G9, W13; Architecture.md, "Invariants", 11.
 
 import Raft
@@ -31,14 +31,14 @@ import Testing
         #expect(call.status == .ok)
     }
 
-    @Test("reads that waited together are answered in portions, between which clients can read")
+    @Test("reads that waited together are served in batches, between which clients can read")
     func manyWaitingReads() throws {
         let rig = try RouterRig()
         put(rig, "k", Bytes([UInt8](repeating: 1, count: 1_000_000)))
         rig.rig.status.leadsAsSoleVoter = false
         let calls = (0..<100).map { _ in rig.call(.range, RangeRequest(key: "k").encoded()) }
         guard case .call(let ticket)? = rig.loop.takeSubmitted().first?.origin else {
-            Issue.record("nobody was asked")
+            Issue.record("no request was submitted")
             return
         }
 
@@ -67,8 +67,8 @@ import Testing
     }
 
     // Go's client sends again what ends by "context deadline exceeded": without this, a write that a leader has taken
-    // before it loses its quorum can be carried out twice.
-    @Test("G8: only of what no leader can have taken is it said that a deadline was exceeded")
+    // before it loses its quorum can be executed twice.
+    @Test("G8: deadline exceeded is returned only if no leader can have accepted the request")
     func overdue() throws {
         let rig = try RouterRig()
         var request = PutRequest()
@@ -82,7 +82,7 @@ import Testing
         #expect(taken.status == EtcdError.timeout.status)
         #expect(untaken.status == EtcdError.contextDeadlineExceeded.status)
         #expect(late.status == EtcdError.contextDeadlineExceeded.status)
-        // Somebody led meanwhile
+        // There was a leader meanwhile
         let unsure = rig.call(.put, request.encoded())
         rig.rig.status.leader = leader
         rig.rig.status.leader = nil
@@ -95,7 +95,7 @@ import Testing
         let cluster = try ClusterWorld(3)
         let leader = try #require(cluster.awaitLeader())
         let place = (leader + 1) % 3
-        // Given a member that hears nobody
+        // Given an isolated member
         cluster.isolate(place)
         cluster.run(milliseconds: 3000)
         #expect(cluster[place].status.leader == nil)
@@ -132,12 +132,12 @@ import Testing
                 rig.router.take(.failure(ticket, error.status))
             }
         }
-        // Given a write that gets no answer in time, and a question, which is no proposal
+        // Given a write that gets no response in time, and a query, which is not a proposal
         _ = rig.call(.put, PutRequest(key: "k").encoded())
         _ = rig.call(.leaseTimeToLive, LeaseTimeToLiveRequest(id: 1).encoded())
         for _ in 0..<8 { rig.loop.pass(milliseconds: 1000) }
         #expect(status.failedProposals == 1)
-        // When its fate is told afterwards
+        // When its outcome is reported afterwards
         fail(with: .timeoutLeaderFailure)
         #expect(status.failedProposals == 1)
         // When one is lost with its leader, and one is refused
@@ -254,7 +254,7 @@ import Testing
         #expect(call.messages.count == 1)
     }
 
-    @Test("C4: a physical compaction that no leader goes on with ends with an error")
+    @Test("C4: a physical compaction that no leader continues ends with an error")
     func leaderlessCompaction() throws {
         let (rig, call) = try compacting()
         rig.rig.status.leader = nil
@@ -270,7 +270,7 @@ import Testing
         #expect(call.status == EtcdError.corrupt.status)
     }
 
-    // Without this, leaders among the other clients lose their leases to one that does not wait for its answers.
+    // Without this, leaders among the other clients lose their leases to one that does not wait for its responses.
     @Test("G14: a connection that has filled the replica's queue is refused, and others are not")
     func flood() throws {
         let rig = try RouterRig()
@@ -314,7 +314,7 @@ import Testing
         #expect(call.isOpen)
     }
 
-    @Test("reads that wait for an index ask the next question once one is answered, or refused")
+    @Test("reads that wait for an index send the next request once one completes or is refused")
     func queries() throws {
         let rig = try RouterRig()
         rig.rig.status.leadsAsSoleVoter = false
@@ -371,7 +371,7 @@ import Testing
         rig.router.halfClose(call.work)
         #expect(call.isOpen)
         guard case .call(let query)? = rig.loop.takeSubmitted().first?.origin else {
-            Issue.record("nobody was asked")
+            Issue.record("no request was submitted")
             return call
         }
         // Without auth any token will do.
@@ -383,7 +383,7 @@ import Testing
         return call
     }
 
-    @Test("a keep-alive that waits for its token is answered before its stream ends")
+    @Test("a keep-alive that waits for its token is served before its stream ends")
     func keepAliveWithEarlyToken() throws {
         let call = try resumed(.leaseKeepAlive, [LeaseKeepAliveRequest(id: 7).encoded()])
         #expect(call.messages.count == 1)
@@ -442,7 +442,7 @@ import Testing
         }
     }
 
-    @Test("L3: keep-alives of a lease are answered in order, whatever the replica answers first")
+    @Test("L3: keep-alives of a lease get responses in order, whichever completes first")
     func keepAliveOrder() throws {
         let rig = try RouterRig()
         let call = FakeCall()
@@ -464,7 +464,7 @@ import Testing
     }
 
     @Test("a read whose client went while it was given a reader passes it on")
-    func readerPassedOn() throws {
+    func readerForwarded() throws {
         let rig = try RouterRig()
         put(rig, "k", "v")
         let store = rig.router.context.store

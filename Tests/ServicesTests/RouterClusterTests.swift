@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test(
-        "K2, K7: URLs that nobody can dial are refused at once, also in an update",
+        "K2, K7: undialable URLs are refused immediately, also in an update",
         arguments: [
             [], [""], ["http://a"], ["a:1"], ["ftp://a:1"], ["http://a:1/x"], ["http://a:1", "x"],
             ["http://a:1,http://b:1"], ["http://a,b:1"], (1...17).map { "http://a:\($0)" },
@@ -72,14 +72,14 @@ import Testing
         let quorum = rig.call(.memberList, MemberListRequest(linearizable: true).encoded())
         #expect(quorum.messages.isEmpty && quorum.isOpen)
         guard case .readIndex? = rig.loop.takeSubmitted().first?.body else {
-            Issue.record("nobody was asked")
+            Issue.record("no request was submitted")
             return
         }
         #expect(rig.call(.memberList, []).messages.count == 1)
     }
 
     // Without this, balancers go on sending clients to it.
-    @Test("K8: a learner refuses questions for its health, and tells its status")
+    @Test("K8: a learner refuses health checks but reports its status")
     func learner() throws {
         let rig = try RouterRig()
         rig.rig.status.isLearner = true

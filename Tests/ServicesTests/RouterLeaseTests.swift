@@ -49,7 +49,7 @@ import Testing
         #expect(rig.call(.leaseLeases, [], token: user).status == .ok)
     }
 
-    // Without this, the replica of the leader reads them all in one go, and nobody hears from it meanwhile.
+    // Without this, the replica of the leader reads them all in one go, and is unresponsive meanwhile.
     @Test("A8: on a leader the keys are looked at here, too, and some at a time")
     func accessOnLeader() throws {
         // Given leases with more keys than one step looks at

@@ -1,6 +1,6 @@
 // RouterListTests.swift: lists that are sent in parts, to clients that are slow, or many; reads that take long.
 // Belongs here: what is kept for them, for how long, and who has a turn meanwhile.
-// Never here: the bytes of an answer (RangeOperationTests.swift).
+// Never here: the bytes of a response (RangeOperationTests.swift).
 
 import Storage
 import TestSupport
@@ -41,7 +41,7 @@ import Testing
         call.bufferedBytes = 0
         let sent = call.messages.map(\.count)
         rig.router.drained(call.work)
-        // Else whoever reads fast enough would keep the event loop to itself.
+        // Otherwise a fast reader would monopolize the event loop.
         #expect(call.messages.map(\.count) == sent)
         rig.settle()
         #expect(call.status == .ok)
@@ -55,7 +55,7 @@ import Testing
     }
 
     // kube-apiserver asks for keys that are not there to learn whether the server lives, and waits two seconds.
-    @Test("a key that is not there is answered at once, however many lists are being read")
+    @Test("a read of a missing key is served at once, however many lists are being read")
     func absent() throws {
         let rig = try filled()
         let lists = (0..<20).map { _ in
@@ -103,7 +103,7 @@ import Testing
             try MetaTable(connection: reader.connection).hasRemovedRows(through: newest)
         }
         #expect(isRemoved)
-        // Then others are answered in between
+        // Then others are served in between
         var responseCount = 0
         while old.isOpen, rig.loop.runTurn() {
             #expect(rig.call(.range, RangeRequest(key: "k").encoded()).status == .ok)
@@ -216,7 +216,9 @@ import Testing
 
     // kube-apiserver spreads the pages of a list over its connections: without this, each member counts all that
     // follows for each.
-    @Test("pages of an old revision, asked for by turns, cost each front every key about once")
+    @Test(
+        "pages of an old revision, requested alternately, make each router read every key about once"
+    )
     func byTurns() throws {
         let rig = try rewritten()
         _ = rig.rig.ask(.put("x", "later"))
@@ -292,7 +294,7 @@ import Testing
         #expect(warm.messages == cold.messages)
     }
 
-    @Test("clients that take nothing of their lists keep nobody from reading, and may go on")
+    @Test("clients that stop reading their lists block no other reader, and can resume")
     func manySlow() throws {
         let rig = try filled()
         let calls = (0..<12).map { _ in stalled(rig) }

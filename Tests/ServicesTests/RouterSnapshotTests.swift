@@ -25,14 +25,14 @@ import Testing
     }
 
     // Without this, one of a member that is behind lacks what others have acknowledged, and nothing says so.
-    @Test("snapshots: one waits until it has everything that was acknowledged, unless nobody leads")
+    @Test("snapshots: a snapshot waits for all acknowledged writes, unless there is no leader")
     func linearizable() throws {
         let rig = try RouterRig()
         rig.rig.status.leadsAsSoleVoter = false
         let call = stalled(rig)
         #expect(call.isOpen && !isRunning(call))
         guard case .readIndex? = rig.loop.takeSubmitted().first?.body else {
-            Issue.record("nobody was asked")
+            Issue.record("no request was submitted")
             return
         }
         rig.rig.status.leader = nil
@@ -47,7 +47,7 @@ import Testing
         #expect(calls.allSatisfy(isRunning))
         #expect(stalled(rig).status == LongReads.tooManySnapshots)
         for _ in 0..<40 { rig.loop.pass(milliseconds: 1000) }
-        // Nobody wants their places.
+        // No other call needs their slots.
         #expect(calls.allSatisfy(isRunning))
 
         let next = stalled(rig)

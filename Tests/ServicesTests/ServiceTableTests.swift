@@ -1,4 +1,4 @@
-// ServiceTableTests.swift: the way from a message to the function that answers it, and calls that wait for a token.
+// ServiceTableTests.swift: dispatch of a message to its handler, and calls that wait for a token.
 // Belongs here: ServiceTable and WaitingCalls alone. Never here: what the functions do.
 
 import Testing
@@ -10,7 +10,7 @@ import Testing
 @testable import Services
 
 @Suite struct ServiceTableTests {
-    @Test("each method is answered by the one service that names it, with its own message")
+    @Test("each method is served by the one service that names it, with its own message")
     func dispatch() throws {
         var heard: [String] = []
         let others = Method.allCases.filter { $0 != .put && $0 != .status }
@@ -33,9 +33,9 @@ import Testing
         #expect(heard == ["3 of 5", "status", "query"])
     }
 
-    @Test("a message that can't be read goes to nobody")
+    @Test("a malformed message reaches no handler")
     func unreadable() {
-        let handler = MethodHandler { (_, _: PutRequest) in Issue.record("it was answered") }
+        let handler = MethodHandler { (_, _: PutRequest) in Issue.record("the handler was called") }
         let error = #expect(throws: CallFailure.self) {
             try handler.receive(FakeCall(), .put, [0xff])
         }
@@ -68,7 +68,7 @@ import Testing
             try waiting.add(large, of: calls[2], .put)
         }
         #expect(waiting.count == 2 && !waiting.contains(calls[2]))
-        // One whose client has left makes room for the next.
+        // One whose client has left frees a slot for the next.
         calls[1].isOpen = false
         try waiting.add([3], of: calls[2], .put)
         #expect(waiting.count == 2 && !waiting.contains(calls[1]))

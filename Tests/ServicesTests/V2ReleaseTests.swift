@@ -1,5 +1,5 @@
 // V2ReleaseTests.swift: members that know API v2 beside members that do not.
-// Belongs here: what an older release gets to see. Never here: one release by itself (V2TreeTests.swift).
+// Belongs here: what an older release gets to see. Never here: one release in isolation (V2TreeTests.swift).
 
 import Testing
 

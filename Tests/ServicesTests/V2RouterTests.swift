@@ -1,5 +1,5 @@
 // V2RouterTests.swift: access control for API v2 while users change.
-// Belongs here: what the asked member decides by itself. Never here: the leader's rules (V2AccountTests.swift), answers
+// Belongs here: what the member decides locally. Never here: the leader's rules (V2AccountTests.swift), responses
 // that one can compare with etcd's (Tests/Conformance/test_v2_users.py).
 
 import Testing
@@ -38,8 +38,8 @@ import Testing
         #expect(rig.loop.takeSubmitted().isEmpty)
     }
 
-    @Test("API v2: a watch of nobody ends when v3 begins to check its calls")
-    func watchOfNobody() throws {
+    @Test("API v2: an anonymous watch ends when v3 begins to check its calls")
+    func anonymousWatch() throws {
         let rig = try GuardedRig()
         #expect(try change(rig, .role("any"), #"{"role":"any"}"#).refusal == nil)
         var ends = 0

@@ -109,7 +109,7 @@ import TestSupport
 
     // Without this, it reads a thousand and more in one go, for a second or two where they are on a slow disk.
     @Test(
-        "catch-up: a step reads only so many pages of the file, whoever wants what is there",
+        "catch-up: a step reads a bounded number of pages, whichever watches need them",
         arguments: ["k", "other"])
     func coldHistory(key: String) throws {
         let world = try WatchWorld.cold(putting: Array(repeating: "k", count: 300))
@@ -129,7 +129,7 @@ import TestSupport
         #expect(try stream.revisions() == revisions)
     }
 
-    @Test("catch-up: a congested stream holds nobody up, and nothing is read for it in vain")
+    @Test("catch-up: a congested stream blocks no other stream, and nothing is read for it in vain")
     func congested() throws {
         let world = try Self.world()
         let (slow, quick) = (world.stream(), world.stream())
@@ -346,7 +346,7 @@ import TestSupport
         #expect(world.hub.pausedStep == nil)
     }
 
-    @Test("catch-up: what waits for a full stream outlives a compaction, and holds up nobody")
+    @Test("catch-up: events waiting for a full stream survive compaction and block no other stream")
     func keptStep() throws {
         // Given a revision that is too much for one turn, and watches that still wait for it
         let world = try WatchWorld()
@@ -377,9 +377,9 @@ import TestSupport
         }
     }
 
-    @Test("catch-up: a page that cannot be read holds up those who need it, until it is mended")
-    func damagedPage() throws {
-        // Given a database of which the page with revision 20 is damaged
+    @Test("catch-up: an unreadable page blocks the watches that need it until it is repaired")
+    func corruptPage() throws {
+        // Given a database of which the page with revision 20 is corrupted
         let before = try ReplicaRig.started()
         for revision in 2...40 {
             _ = before.ask(.put("k", String(repeating: "\(revision)|", count: 300)))

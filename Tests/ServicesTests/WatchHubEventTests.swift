@@ -223,7 +223,7 @@ import TestSupport
         #expect(try stream.revisions(1) == [2, 3])
     }
 
-    @Test("cancel: a known id is confirmed, an unknown one is not answered, and no event follows")
+    @Test("cancel: a known id is confirmed, an unknown one gets no response, and no event follows")
     func cancel() throws {
         let world = try WatchWorld()
         let stream = world.stream()

@@ -40,7 +40,7 @@ extension WatchWorld {
         try streams.count { try !$0.revisions().isEmpty }
     }
 
-    @Test("load: one turn sends so much; who is left out reads it from the store, once")
+    @Test("load: output per turn is bounded; skipped watches read from the store, once")
     func fullTurn() throws {
         let world = try WatchWorld()
         world.hub.limits.turnBytesMax = 100_000
@@ -54,7 +54,7 @@ extension WatchWorld {
         #expect((1..<15).contains(first))
         world.settle()
         for stream in streams { #expect(try stream.revisions() == [2, 3]) }
-        // The next turn has as much room again.
+        // The next turn has the same budget again.
         world.put("k", value)
         Self.deliver(world)
         let next = try streams.count { try $0.revisions().last == 4 }
@@ -90,7 +90,8 @@ extension WatchWorld {
     }
 
     // Without this, those of a whole batch are read in one go.
-    @Test("load: a batch has only so many former values read; who wants more of them is behind")
+    @Test(
+        "load: reads of previous values per batch are bounded; watches that need more fall behind")
     func coldFormerValues() throws {
         let keys = (0..<200).map { "k\($0)" }
         let world = try WatchWorld.cold(putting: keys)
@@ -174,7 +175,7 @@ extension WatchWorld {
         }
     }
 
-    @Test("load: while clients have much to take, watches that are behind go on slowly")
+    @Test("load: while clients have a large backlog, lagging watches are throttled")
     func muchUntaken() throws {
         // Given streams of which none is full, but which together are too much
         let world = try WatchWorld()
@@ -211,7 +212,7 @@ extension WatchWorld {
         #expect(try stream.revisions().count == count)
     }
 
-    @Test("load: small events go out at once even while clients have much to take")
+    @Test("load: small events go out at once even while clients have a large backlog")
     func smallEvents() throws {
         let world = try WatchWorld()
         world.hub.limits.unreadBytesMax = 100
@@ -244,9 +245,9 @@ extension WatchWorld {
         try world.hub.progress(on: stream)
         world.settle()
         let responses = try stream.responses()
-        let told = responses.filter { $0.watchID == 0 && !$0.created }
-        #expect(told.map(\.cancelReason) == [EtcdError.responseTooLarge.rawValue])
-        #expect(told.allSatisfy { $0.canceled && $0.events.isEmpty })
+        let reported = responses.filter { $0.watchID == 0 && !$0.created }
+        #expect(reported.map(\.cancelReason) == [EtcdError.responseTooLarge.rawValue])
+        #expect(reported.allSatisfy { $0.canceled && $0.events.isEmpty })
         #expect(try stream.revisions(1) == [7, 7, 7, 7, 7])
         #expect(try stream.revisions(2) == [7, 7, 7, 7, 7])
         // Then it hears that only after all of this

@@ -13,7 +13,7 @@ import TestSupport
 @testable import MemberTestSupport
 @testable import Services
 
-/// A member, one event loop with a hub, and the messages between them, which move only when told.
+/// A member, one event loop with a hub, and the messages between them, which the test delivers explicitly.
 final class WatchWorld {
     let rig: ReplicaRig
     let loop = FakeLoop()
@@ -140,7 +140,7 @@ extension WatchStream {
         #expect(try stream.revisions() == [3, 5])
     }
 
-    @Test("watch: a write between creation and the subscription's answer is not lost")
+    @Test("watch: a write between creation and the subscription's response is not lost")
     func beforeSubscription() throws {
         let world = try WatchWorld()
         let stream = world.stream()
@@ -271,7 +271,7 @@ extension WatchStream {
 
     // MARK: progress
 
-    // A client reads the newest state, and asks whether its watches are as far: an older answer helps it nothing.
+    // A client reads the newest state, and asks whether its watches have caught up: an older response is useless.
     @Test("W15: progress that is asked for names no older revision than the member has shown")
     func progressOnRequest() throws {
         let world = try WatchWorld()
@@ -284,7 +284,7 @@ extension WatchStream {
         world.put("k", "1")
         try world.hub.progress(on: stream)
         #expect(try stream.responses().map(\.watchID) == [0])
-        // Then the answer follows the event
+        // Then the response follows the event
         world.settle()
         #expect(try stream.responses().map(\.watchID) == [0, 0, -1])
         #expect(try stream.revisions() == [2])
@@ -299,7 +299,7 @@ extension WatchStream {
         let world = try WatchWorld()
         let stream = world.stream()
         try world.create(stream)
-        // Given a hub that has not yet been told of any revision
+        // Given a hub that has not yet been notified of any revision
         try world.hub.progress(on: stream)
         try world.hub.progress(on: stream)
         #expect(try stream.responses().count == 1)
@@ -315,7 +315,7 @@ extension WatchStream {
         #expect(try stream.responses().last?.header?.value.revision == 2)
     }
 
-    @Test("progress: what a canceled watch kept back comes; a closed stream hears nothing more")
+    @Test("progress: canceling a watch releases delayed notifications; a closed stream gets none")
     func progressAfterCancel() throws {
         let world = try WatchWorld()
         let stream = world.stream()
@@ -383,14 +383,14 @@ extension WatchStream {
 
     @Test("subscription: the last watch ends it, a new one begins it, and nothing between is lost")
     func resubscription() throws {
-        // Given a loop that gave up its subscription and asked again before any answer came
+        // Given a loop that gave up its subscription and asked again before any response came
         let world = try WatchWorld()
         let (first, second) = (world.stream(), world.stream())
         try world.create(first)
         world.hub.close(first)
         #expect(world.hub.delivered == nil)
         try world.create(second)
-        // When the answers come with writes between them
+        // When the responses come with writes between them
         let requests = world.loop.takeSubmitted()
         #expect(requests.count == 3)
         for request in requests {
@@ -422,7 +422,7 @@ extension WatchStream {
         #expect(try stream.revisions() == [2])
     }
 
-    @Test("skipped: live watches read from the store what was not handed over")
+    @Test("skipped: live watches read from the store what was not delivered")
     func skipped() throws {
         let world = try WatchWorld()
         let stream = world.stream()

@@ -26,7 +26,7 @@ import Testing
         return configuration
     }
 
-    /// What a running member answers; members named in `started` have published their client URLs.
+    /// A running member's response; members named in `started` have published their client URLs.
     private func running(
         _ names: [String] = ["a", "b", "c"], started: Set<String> = [], clusterID: UInt64 = 0xc1
     ) -> BootstrapResponse {
@@ -52,9 +52,10 @@ import Testing
         }
     }
 
-    // MARK: founding
+    // MARK: bootstrap
 
-    @Test("found: every member computes the same list and cluster, and its own id from its URLs")
+    @Test(
+        "bootstrap: every member computes the same list and cluster, and its own id from its URLs")
     func bootstrapping() throws {
         var lists: [[MemberRow]] = []
         var identities: [Identity] = []
@@ -75,7 +76,7 @@ import Testing
         #expect(lists[0].allSatisfy { $0.clientURLs.isEmpty && $0.role == .voter })
     }
 
-    @Test("found: the ids of three members are those that etcd gives them (G17)")
+    @Test("bootstrap: the ids of three members are those that etcd gives them (G17)")
     func knownIDs() throws {
         // SHA-1 of URL and token, and of the three ids, computed apart from this code
         let plan = try BootstrapPlan.decide(
@@ -92,8 +93,8 @@ import Testing
             ])
     }
 
-    @Test("found: members that are just being founded, too, are no obstacle")
-    func foundingTogether() throws {
+    @Test("bootstrap: peers that are also bootstrapping do not prevent it")
+    func concurrentBootstrap() throws {
         let plan = try BootstrapPlan.decide(settings("a"), running: nil)
         guard case .bootstrap(let identity, let members) = plan else { return }
         var others = BootstrapResponse(clusterID: identity.clusterID, responderID: 7)
@@ -119,7 +120,7 @@ import Testing
         #expect(text.contains("--initial-cluster-state=existing"))
     }
 
-    @Test("found: a removed id and another cluster at the same URLs are refused")
+    @Test("bootstrap: a removed id and another cluster at the same URLs are refused")
     func foreign() throws {
         let own = ClusterIdentity.memberID(
             peerURLs: try EndpointURL.list("http://a:1"), token: "etcd-cluster")
@@ -135,7 +136,7 @@ import Testing
         #expect(try refusal(settings("a"), restored) == .alreadyBootstrapped(MemberID(own)))
     }
 
-    @Test("found: name, URLs and cluster must agree, with etcd's texts")
+    @Test("bootstrap: name, URLs and cluster must agree, with etcd's texts")
     func disagreement() throws {
         func text(_ name: String, _ words: String...) throws -> String {
             let outcome = try Configuration.load(
@@ -162,7 +163,7 @@ import Testing
                 .hasPrefix("initial cluster a=http://a:1,b=http://a:1 has duplicated url"))
     }
 
-    @Test("found: a member that was removed is told how to come back (K5)")
+    @Test("bootstrap: the error for a removed member explains how to rejoin (K5)")
     func removedText() {
         let text = "\(BootstrapError.removed(0xab))"
         #expect(text.contains("permanently removed from the cluster"))
@@ -266,7 +267,7 @@ import Testing
         #expect(text.contains("has a URL without a name"))
     }
 
-    @Test("join: whom to ask are the others only; a founder asks about its own id")
+    @Test("join: only other members are queried; an initial member asks about its own id")
     func peersToAsk() throws {
         let joiner = BootstrapPlan.peersToQuery(
             try settings("b", "--initial-cluster-state=existing"))
@@ -336,7 +337,7 @@ import Testing
         #expect(
             BootstrapPlan.replacement(of: old, joiner) == MemberReplaceRequest(oldID: 2, name: "b"))
         #expect("\(plan)".contains("new member ID"))
-        // Once replaced, the entry is one that never started: an answer that was lost does no harm
+        // Once replaced, the entry is one that never started: a response that was lost does no harm
         let again = try BootstrapPlan.decide(
             joiner, running: running(started: ["a", "c"]))
         guard case .join(Identity(clusterID: 0xc1, memberID: 2), _) = again else {
@@ -346,8 +347,8 @@ import Testing
     }
 
     // It may have voted before it published anything: with its old id it could do so again.
-    @Test("rejoin: a founder without data never comes back under its old id")
-    func founderRejoins() throws {
+    @Test("rejoin: an initial member without data never comes back under its old id")
+    func initialMemberRejoins() throws {
         let joiner = try settings("b", "--initial-cluster-state=existing")
         let own = try joiner.ownInitialMember()
         var response = running(started: ["a", "c"])

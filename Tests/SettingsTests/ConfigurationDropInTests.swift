@@ -82,7 +82,7 @@ import Testing
         #expect(unknown.map { "\($0)" }?.contains("instead of \"NONE\"") == true)
     }
 
-    @Test("own make: asking for certificates without an authority asks for none, and says so")
+    @Test("self-signed: asking for certificates without a CA asks for none, and says so")
     func clientCertAuth() throws {
         let listen = Array(Self.secure[..<2])
         let client = try load(listen + ["--auto-tls", "--client-cert-auth"])
@@ -120,7 +120,7 @@ import Testing
         #expect(error.map { "\($0)" }?.contains("etcd's own binary") == true)
     }
 
-    @Test("version: called by the name of etcd, its release stands in the first line")
+    @Test("version: called by the name of etcd, its release appears in the first line")
     func version() {
         let served = "etcd Version: \(Product.etcdVersion)"
         for path in ["etcd", "/usr/local/bin/etcd"] {
@@ -191,9 +191,9 @@ import Testing
         #expect(loaded.configuration.listenPeerURLs.map(\.port) == [2380])
         #expect(loaded.configuration.tlsMinVersion == .tls12)
         #expect(loaded.warnings.isEmpty)
-        // In a file etcd does not ask for the URLs that others are told.
-        let told = try loadConfiguration(
+        // In a file etcd does not require the advertised URLs.
+        let withWarning = try loadConfiguration(
             "--config-file=c", files: ["c": "listen-client-urls: http://127.0.0.1:1"])
-        #expect(told.warnings.count == 1)
+        #expect(withWarning.warnings.count == 1)
     }
 }

@@ -1,5 +1,5 @@
 // ConfigurationIdentityTests.swift: ids as etcd computes them.
-// Belongs here: known answers. Never here: who may use an id (BootstrapPlanTests).
+// Belongs here: test vectors. Never here: who may use an id (BootstrapPlanTests).
 // Source: the ids were printed by etcd 3.5.16 for the same settings (Rules.md G17).
 
 import Testing
@@ -10,11 +10,11 @@ import Testing
 @testable import SettingsTestSupport
 
 @Suite struct ConfigurationIdentityTests {
-    /// The ids with which a founder fills an empty directory.
+    /// The ids with which an initial member fills an empty directory.
     private func bootstrapIdentity(_ configuration: Configuration) throws -> Identity {
         let plan = try BootstrapPlan.decide(configuration, running: nil)
         guard case .bootstrap(let identity, _) = plan else {
-            preconditionFailure("the test expected a founder, not \(plan)")
+            preconditionFailure("the test expected an initial member, not \(plan)")
         }
         return identity
     }

@@ -236,7 +236,7 @@ import Transport
         #expect(loaded.warnings.isEmpty)
     }
 
-    @Test("file: an empty list of hosts or origins is none given: it shuts nobody out")
+    @Test("file: an empty list of hosts or origins counts as unset and blocks no client")
     func emptyLists() throws {
         for yaml in ["host-whitelist: ''\ncors: ''\n", "host-whitelist: []\ncors: []\n"] {
             let loaded = try loadConfiguration("--config-file=c", files: ["c": yaml])
@@ -271,7 +271,7 @@ import Transport
     }
 
     @Test(
-        "file: what is wrong with its YAML is told with the line that is to be mended",
+        "file: a YAML error is reported with its line number",
         arguments: [
             ("name: x\na: b: c", "line 2, column 5: mapping values are not allowed"),
             ("name: x\ndata-dir: \u{7}y", "line 2, column 11: control characters are not allowed"),
@@ -302,7 +302,7 @@ import Transport
         #expect(configurationError("--martlet-backup-dir=") == nil)
     }
 
-    @Test("start: a port or a file that cannot be used is told with the flags that named it")
+    @Test("start: a port or a file that cannot be used is reported with the flags that named it")
     func explained() throws {
         let configuration = try loadConfiguration(
             "--listen-metrics-urls=http://127.0.0.1:9", "--listen-client-urls=unix:///run/m",

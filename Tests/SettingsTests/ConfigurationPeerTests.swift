@@ -29,7 +29,7 @@ import Testing
         #expect(configurationError("--initial-cluster-state=old") != nil)
     }
 
-    // etcdctl prints members that have not started like that: without this, whoever joins beside one is refused.
+    // etcdctl prints members that have not started like that: without this, a member joining beside one is refused.
     @Test("peers: each URL without a name is a member of its own")
     func nameless() throws {
         let members = try loadConfiguration(
@@ -163,7 +163,7 @@ import Testing
             ])
     }
 
-    @Test("peer TLS: a warning tells when any certificate of the CA passes for any member")
+    @Test("peer TLS: a warning appears when any certificate of the CA passes for any member")
     func anyCertificate() throws {
         let common = [
             "--listen-peer-urls=https://127.0.0.1:1", Self.tls[0], Self.tls[1],
@@ -189,7 +189,7 @@ import Testing
             try warnings("--peer-client-cert-file=/p.crt", "--peer-client-key-file=/p.key") == [])
     }
 
-    @Test("peers: plain text between machines is told, on one machine or without others it is not")
+    @Test("peers: plaintext causes a warning only if there are peers on other machines")
     func plainText() throws {
         let three = "--initial-cluster=default=http://10.0.0.1:1,b=http://10.0.0.2:1"
         let own = "--initial-advertise-peer-urls=http://10.0.0.1:1"
@@ -215,7 +215,7 @@ import Testing
         #expect(loaded.warnings.isEmpty)
         let both = try loadConfiguration(listen, "--peer-auto-tls", Self.tls[0], Self.tls[1])
         #expect(both.warnings == ["--peer-auto-tls has no effect: --peer-cert-file is set"])
-        // Members that make their own certificates can't have them of an authority.
+        // Self-signed certificates have no CA.
         let authority = "--peer-trusted-ca-file=ca"
         #expect(configurationError(listen, "--peer-auto-tls", authority) == nil)
         let others = "--initial-cluster=default=https://a:1,b=https://b:1"

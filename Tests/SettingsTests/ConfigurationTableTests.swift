@@ -171,7 +171,7 @@ import Testing
             })
     }
 
-    @Test("help: every flag stands in it once, under its own line")
+    @Test("help: every flag appears in it once, under its own line")
     func help() {
         let lines = HelpText.full().split(separator: "\n")
         for flag in FlagTable.all {

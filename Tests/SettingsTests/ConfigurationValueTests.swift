@@ -292,7 +292,7 @@ import Transport
         #expect(configurationError("--feature-gates=CompactHashCheck=on") != nil)
     }
 
-    @Test("listeners: HTTP moves away, except from a URL that stands in both lists")
+    @Test("listeners: HTTP moves away, except from a URL that appears in both lists")
     func listeners() throws {
         let configuration = try loadConfiguration(
             "--listen-client-urls=http://127.0.0.1:1,http://127.0.0.1:2",

@@ -1,5 +1,5 @@
 // DiscoveryTests.swift: the members of a cluster as SRV records name them, without a name server.
-// Belongs here: which member is this one, what is refused, when DNS is asked. Never here: bytes of answers
+// Belongs here: which member is this one, what is refused, when DNS is asked. Never here: bytes of responses
 // (ServiceRecordTests), a real resolver (Tests/Conformance/test_discovery.py).
 // Source: etcd's client/pkg/srv and server/embed: names, order and texts.
 
@@ -16,7 +16,7 @@ import Testing
 
 private let threeHosts = ["a.x.y": ["10.0.0.1"], "b.x.y": ["10.0.0.2"], "c.x.y": ["10.0.0.3"]]
 
-/// Answers from two tables, and a note of what was asked for.
+/// Responses from two tables, and a note of what was asked for.
 private final class FakeNames: NameService {
     private let records: [String: [ServiceRecord]]
     private let hosts: [String: [String]]
@@ -96,7 +96,7 @@ private final class FakeNames: NameService {
         #expect(names.requests == [Self.secure, Self.plain])
     }
 
-    @Test("members: one that is called by a number itself shares it with nobody")
+    @Test("members: a member with a numeric name shares it with no other member")
     func numberedName() throws {
         let names = FakeNames([Self.plain: FakeNames.list("a.x.y", "b.x.y", "c.x.y")])
         #expect(try find(settings("0"), names).members.map(\.name) == ["0", "1", "2"])
@@ -167,7 +167,7 @@ private final class FakeNames: NameService {
         #expect(try find(settings("n2", url, "--peer-auto-tls"), names).members.count == 2)
     }
 
-    @Test("flags: what contradicts itself, or can be no name, is refused before DNS is asked")
+    @Test("flags: contradictory flags and invalid names are refused before any DNS query")
     func flags() throws {
         let both = configurationError("--discovery-srv=x.y", "--initial-cluster=default=http://a:1")
         #expect(

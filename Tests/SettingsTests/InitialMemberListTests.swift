@@ -1,4 +1,4 @@
-// InitialMemberListTests.swift: who founds a cluster by the registrations at a discovery service.
+// InitialMemberListTests.swift: choosing the initial members from the registrations at a discovery service.
 // Belongs here: lists and what is refused. Never here: a real service (Tests/Conformance/test_discovery_service.py).
 // Source: etcd's v2discovery and v3discovery.
 
@@ -25,11 +25,11 @@ import Testing
         ]
         #expect(try names(InitialMemberList(four, size: 3)) == ["m2", "m3", "m4"])
         #expect(try InitialMemberList(Array(four.prefix(2)), size: 3) == .incomplete(found: 2))
-        // Whoever sees an older state waits, and comes to no other list.
+        // A member that sees an older state waits, and never derives a different list.
         #expect(try names(InitialMemberList(Array(four.dropFirst(2)), size: 2)) == ["m2", "m3"])
     }
 
-    @Test("registry: what can't found a cluster is refused by name")
+    @Test("registry: registrations that cannot bootstrap a cluster are refused by name")
     func refused() throws {
         let twin = Registration(id: "9", text: "m1=http://10.0.0.9:2380", order: 9)
         #expect(throws: RegistryError.duplicate(name: "m1")) {

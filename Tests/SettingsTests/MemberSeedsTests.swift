@@ -54,7 +54,7 @@ private struct Names: NameService {
             ])
     }
 
-    @Test("seeds: what can't be looked up is told, and the others are found all the same")
+    @Test("seeds: failed lookups are reported, and the other seeds are still resolved")
     func faults() throws {
         let result = try places("gone,a,_x._tcp.y")
         #expect(result.found == ["https://a:2390 10.0.0.1"])
@@ -62,7 +62,7 @@ private struct Names: NameService {
         #expect(try MemberSeeds("").isEmpty && MemberSeeds(" , ").isEmpty)
     }
 
-    @Test("seeds: what is no name of a host is refused")
+    @Test("seeds: invalid host names are refused")
     func refused() {
         for text in ["a:b", "a/b", "unix://a", "_a/b._tcp", "a:99999", "::1", "ftp://a"] {
             #expect(throws: ValueError.self, "\(text)") { try MemberSeeds(text) }

@@ -1,5 +1,5 @@
-// ServiceRecordTests.swift: SRV records out of the bytes of a name server's answer.
-// Belongs here: answers made by hand, whole, cut and hostile. Never here: what follows from them (DiscoveryTests).
+// ServiceRecordTests.swift: SRV records out of the bytes of a name server's response.
+// Belongs here: responses made by hand, whole, cut and hostile. Never here: what follows from them (DiscoveryTests).
 // Source: RFC 1035 section 4, RFC 2782.
 
 import Testing
@@ -33,7 +33,7 @@ import Testing
     private static let srv = 33
     private static let cname = 5
 
-    /// An answer to a question for `_etcd-server._tcp.example.com`, whose records all have that name.
+    /// A response to a query for `_etcd-server._tcp.example.com`, whose records all have that name.
     private static func response(
         _ records: [(type: Int, data: [UInt8])], flags: Int = 0x8180
     ) -> [UInt8] {
@@ -60,7 +60,7 @@ import Testing
         }
     }
 
-    @Test("answer: records by priority, compressed or not, without what is beside them")
+    @Test("response: records by priority, compressed or not, without what is beside them")
     func records() throws {
         let response = Self.response([
             (Self.cname, Self.encode("other.example.com")),
@@ -75,13 +75,13 @@ import Testing
             ])
     }
 
-    @Test("answer: without records, or with a lone dot for a host, there is no such service")
+    @Test("response: without records, or with a lone dot for a host, there is no such service")
     func none() {
         #expect(fault(Self.response([])) == .notFound)
         #expect(fault(Self.response([(Self.srv, Self.service(0, 0, [0]))])) == .notFound)
     }
 
-    @Test("answer: one that is cut anywhere, or says that it was, is refused")
+    @Test("response: one that is cut anywhere, or says that it was, is refused")
     func cut() {
         let records = [(type: Self.srv, data: Self.service(0, 2380, Self.encode("n1.example.com")))]
         let response = Self.response(records)
@@ -92,7 +92,9 @@ import Testing
         #expect(fault(Self.response(records, flags: 0x8380)) == .malformed)
     }
 
-    @Test("answer: names that no host has, that go in circles or beyond their record are refused")
+    @Test(
+        "response: invalid host names, compression loops and names that overrun a record are refused"
+    )
     func names() {
         let targets: [[UInt8]] = [
             [3, 0x61, 0x2E, 0x62, 0], [1, 0x2F, 0], [1, 0x2C, 0], [1, 0, 0], [1, 0xFF, 0],
@@ -106,14 +108,14 @@ import Testing
         #expect(fault(Self.response([(Self.srv, [0, 0, 0])])) == .malformed)
     }
 
-    @Test("answer: more records than any cluster has members are refused")
+    @Test("response: more records than any cluster has members are refused")
     func tooMany() {
         let record = (type: Self.srv, data: Self.service(0, 1, Self.compressed))
         #expect(fault(Self.response(Array(repeating: record, count: 256))) == nil)
         #expect(fault(Self.response(Array(repeating: record, count: 257))) == .malformed)
     }
 
-    @Test("hostile: whatever one byte says, the answer is read or refused")
+    @Test("hostile: any change to one byte leaves a response that is parsed or refused")
     func hostile() {
         let response = Self.response([
             (Self.srv, Self.service(0, 2380, Self.encode("n1.example.com"))),

@@ -1,4 +1,4 @@
-// DqliteDirectoryTests.swift: which database a storage directory of k8s-dqlite has, whole and damaged.
+// DqliteDirectoryTests.swift: which database a storage directory of k8s-dqlite has, whole and corrupted.
 // Belongs here: snapshots, segments, what a crash or a bad disk leaves. Never here: rows (KineRowsTests.swift).
 
 import Storage
@@ -98,7 +98,7 @@ import Testing
         #expect(try texts(node) == ["/old=1 1/1 v1", "/new=2 2/2 v1"])
     }
 
-    @Test("torn end: it is cut with a word, as the server cuts it")
+    @Test("torn end: it is truncated with a warning, as the server truncates it")
     func tornEnd() throws {
         let node = try node()
         try node.close(1...6)
@@ -114,7 +114,7 @@ import Testing
         #expect(corruption.notes[0].contains("entry 8"))
     }
 
-    @Test("damage: whole entries behind a broken one are lost, and that is said")
+    @Test("corruption: intact entries after a corrupt one are lost, and the loss is reported")
     func brokenInside() throws {
         let node = try node()
         try node.close(1...5)
@@ -127,7 +127,7 @@ import Testing
         #expect(corruption.losses.count == 1 && corruption.losses[0].contains("open-1, entry 6"))
     }
 
-    @Test("damage: a broken, a short and a missing closed segment are named")
+    @Test("corruption: a broken, a short and a missing closed segment are named")
     func brokenClosed() throws {
         let node = try node()
         for entries in [1...3, 4...6, 7...8] { try node.close(entries) }
@@ -145,7 +145,7 @@ import Testing
         #expect(try corruption(node).0.losses.first?.contains("entries 4 to 6 are missing") == true)
     }
 
-    @Test("damage: the older snapshot and the log after it take the place of a broken one")
+    @Test("corruption: the older snapshot and the log after it take the place of a broken one")
     func olderSnapshot() throws {
         let node = try DqliteWriter()
         try node.run(KineTable.make("/k1", "v1"))
@@ -169,7 +169,7 @@ import Testing
         #expect(try self.corruption(node).0.losses.isEmpty)
     }
 
-    @Test("damage: a lost end of the log is suspected by the files that are not there")
+    @Test("corruption: missing files indicate a lost log tail")
     func lostEnd() throws {
         let node = try node()
         try node.close(1...6)
@@ -186,7 +186,7 @@ import Testing
         #expect(corruption.notes.first?.contains("no entry follows") == true)
     }
 
-    @Test("damage: without a snapshot the log has to begin with entry 1")
+    @Test("corruption: without a snapshot the log has to begin with entry 1")
     func noBeginning() throws {
         let node = try node()
         try node.close(4...8)
@@ -261,7 +261,7 @@ import Testing
         #expect(gone?.description.contains("oldest available revision is 4") == true)
     }
 
-    @Test("nodes: the one with the last entry of the greatest term is taken")
+    @Test("nodes: the one with the last entry of the highest term is taken")
     func nodes() throws {
         let nodes = [try node(), try node(), try node()]
         try nodes[1].run(KineTable.make("/k7", "v7"), term: 2)
@@ -303,7 +303,7 @@ import Testing
         #expect(refusal([nodes[0], nodes[3]]).contains("entry 16"))
     }
 
-    @Test("nodes: logs without a common entry tell nothing, and one directory is asked for")
+    @Test("nodes: logs without a common entry are inconclusive, and one directory is asked for")
     func nothingInCommon() throws {
         let nodes = [try node(), try node()]
         try nodes[0].close(1...4)
@@ -314,7 +314,7 @@ import Testing
         #expect(text.contains("cannot tell") && text.contains("the node that ran last"))
     }
 
-    @Test("damage: whichever byte is changed, keys are the same or the damage is named")
+    @Test("corruption: whichever byte is changed, keys are the same or the corruption is named")
     func anyByte() throws {
         let node = try DqliteWriter()
         try node.run(KineTable.make("/k1", "v1"))

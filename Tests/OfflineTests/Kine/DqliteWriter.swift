@@ -7,7 +7,7 @@ import Storage
 
 @testable import Bolt
 
-/// A node that runs SQL, and writes its log and its snapshots as it is told to.
+/// A node that runs SQL, and writes its log and its snapshots on demand.
 final class DqliteWriter {
     struct Entry {
         var term: UInt64 = 1
@@ -113,7 +113,7 @@ final class DqliteWriter {
         try folder.write(segment(entries), to: Self.name(entries))
     }
 
-    /// Writes an open segment, with room behind.
+    /// Writes an open segment, with trailing free space.
     func open(_ number: Int, _ entries: ClosedRange<Int>?) throws {
         let bytes = entries.map { segment($0) } ?? []
         let capacity = 65536 - bytes.count % 4096

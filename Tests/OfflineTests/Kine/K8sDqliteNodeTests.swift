@@ -1,4 +1,4 @@
-// K8sDqliteNodeTests.swift: what nodes of k8s-dqlite tell each other of their logs before one's data is taken.
+// K8sDqliteNodeTests.swift: what nodes of k8s-dqlite exchange about their logs before one's data is taken.
 // Belongs here: outlines of directories, compared. Never here: the vote (MigrationVoteTests.swift), the data
 // (DqliteDirectoryTests.swift).
 

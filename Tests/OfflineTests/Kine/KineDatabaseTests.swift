@@ -1,4 +1,4 @@
-// KineDatabaseTests.swift: the files of a state.db and of an archive, told apart by content, whole and damaged.
+// KineDatabaseTests.swift: the files of a state.db and of an archive, distinguished by content, whole and corrupted.
 // Belongs here: what lies on the disk. Never here: rows (KineRowsTests.swift), dqlite's directory.
 
 import Foundation
@@ -40,7 +40,7 @@ import Testing
         #expect(try names.map { try folder.bytes($0) } == contents)
     }
 
-    @Test("log: it may have everything, and a database without one is read by itself")
+    @Test("log: it may have everything, and a database without one is read on its own")
     func alone() throws {
         let folder = try KineFolder()
         let connection = try Connection(path: "\(folder.path)/db")
@@ -71,8 +71,8 @@ import Testing
         #expect(try layers.connection().integer("SELECT length(value) FROM t") == 200_000)
     }
 
-    @Test("log: whichever byte is changed, nothing is left out without a word")
-    func damagedLog() throws {
+    @Test("log: whichever byte is changed, nothing is dropped silently")
+    func corruptLog() throws {
         for hasIndex in [true, false] {
             let folder = try killed()
             if !hasIndex { try PosixDisk().remove("\(folder.path)/state.db-shm") }
@@ -91,7 +91,7 @@ import Testing
         }
     }
 
-    @Test("log: what an earlier round has left behind the end is no damage")
+    @Test("log: what an earlier round has left behind the end is not corruption")
     func earlierRound() throws {
         let (folder, server) = (try KineFolder(), try KineFolder())
         let connection = try Connection(path: "\(server.path)/db")
@@ -107,8 +107,8 @@ import Testing
         #expect(try source.content.texts.last == "/last=1 10/10 v1")
     }
 
-    @Test("database: a cut one is refused, and SQLite looks for other damage")
-    func damagedDatabase() throws {
+    @Test("database: a cut one is refused, and SQLite looks for other corruption")
+    func corruptDatabase() throws {
         let folder = try killed()
         let whole = try folder.bytes("state.db")
         // The log has the newest version of the other pages.
@@ -202,7 +202,7 @@ import Testing
         return head + data + [UInt8](repeating: 0, count: (512 - data.count % 512) % 512)
     }
 
-    @Test("archive: keys come in the order of their numbers, and a missing one is told")
+    @Test("archive: keys come in the order of their numbers, and a missing one is reported")
     func archive() throws {
         let folder = try KineFolder()
         var archive =

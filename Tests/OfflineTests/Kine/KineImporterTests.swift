@@ -9,7 +9,7 @@ import Testing
 @testable import Offline
 
 @Suite struct KineImporterTests {
-    /// Imports a database of these rows; returns the new store, and the number that tells its content.
+    /// Imports a database of these rows; returns the new store, and the digest of its content.
     private func imported(keepsHistory: Bool) throws -> (store: StoreBuilder, content: UInt64) {
         let folder = try KineFolder()
         try folder.make(

@@ -124,7 +124,7 @@ import Testing
         #expect(last.0 == [0x2F, 0xFF, 0x00, 0xFE] && last.1 == [0x00, 0xFF, 0x00])
     }
 
-    @Test("damage: rows that no server writes are told, and so is a revision out of order")
+    @Test("corruption: rows that no server writes are reported, and so is a revision out of order")
     func oddRows() throws {
         let odd = try source([
             KineTable.make("/a", "1"), KineTable.update("/a", "2", made: 9, previous: 1),

@@ -54,7 +54,7 @@ final class KineFolder {
         return try KineSource.open([source], beside: path, disk: PosixDisk())
     }
 
-    /// What an import finds if it has nothing to say about damage.
+    /// What an import finds if it reports no corruption.
     func openWithoutCorruption(_ name: String? = nil) -> KineSource? {
         do {
             let source = try open(name)

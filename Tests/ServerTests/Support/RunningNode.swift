@@ -83,7 +83,7 @@ final class UnixClient {
                 + "content-length: \(body.utf8.count)\r\n\r\n\(body)")
     }
 
-    /// The whole answer to a GET, which is the connection's last.
+    /// The whole response to a GET, which is the connection's last.
     func get(_ path: String) -> String {
         write("GET \(path) HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
         var text = ""
