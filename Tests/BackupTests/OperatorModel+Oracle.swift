@@ -1,6 +1,6 @@
 // OperatorModel+Oracle.swift: what has to hold of the archive, whatever the operators have done.
 // Belongs here: the checks. Never here: the actions (OperatorModel.swift).
-// Every command refuses or returns exactly the state of its point, and an alert tells of a missed objective.
+// Every command refuses or returns exactly the state of its point, and an alert reports a missed objective.
 
 import Storage
 

@@ -1,4 +1,4 @@
-// QuerySupport.swift: questions in SQL to a store whose keys a test wrote, and answers as text.
+// QuerySupport.swift: SQL queries on a store whose keys a test wrote, and responses as text.
 // Belongs here: asking. Never here: expectations.
 
 @testable import Etcd
@@ -7,7 +7,7 @@
 @testable import Query
 
 extension ReplicaRig {
-    /// The rows of an answer as lines, behind one with the names of the columns.
+    /// The rows of a response as lines, behind one with the names of the columns.
     func query(_ sql: String, memoryBytesMax: Int = 8 << 20) throws -> [String] {
         let query = try Query(sql, on: pages, in: QuerySlots(), memoryBytesMax: memoryBytesMax)
         var columns: [String] = []

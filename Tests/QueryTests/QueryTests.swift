@@ -1,5 +1,5 @@
 // QueryTests.swift: SQL on the published store: what the views say, what a condition costs, what is refused.
-// Belongs here: answers of one store. Never here: calls and the shell (Tests/Conformance/test_shell.py).
+// Belongs here: responses of one store. Never here: calls and the shell (Tests/Conformance/test_shell.py).
 
 import Storage
 import Testing
@@ -54,7 +54,7 @@ import Testing
     }
 
     @Test(
-        "functions: those done anew answer as SQLite's own",
+        "functions: the reimplemented ones return the same as SQLite's own",
         arguments: [
             (
                 "instr('aäb', 'b'), instr(x'61c3a462', x'62'), instr('x', ''), instr('x', 'y')",

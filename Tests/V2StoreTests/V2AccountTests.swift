@@ -1,5 +1,5 @@
 // V2AccountTests.swift: the users of API v2 as a leader meets them.
-// Belongs here: what no single client can see. Never here: answers that one can compare with etcd's
+// Belongs here: what no single client can see. Never here: responses that one can compare with etcd's
 // (Tests/Conformance/test_v2_users.py).
 
 import Storage
@@ -37,7 +37,7 @@ import Testing
         return try V2Response(decoding: rig.run(.v2(command)))
     }
 
-    @Test("users of v2: what a member has found out counts only while the password is the same")
+    @Test("users of v2: a cached check is valid only while the password is unchanged")
     func password() throws {
         #expect(try put(by: Self.root).error == nil)
         #expect(
@@ -51,12 +51,12 @@ import Testing
         #expect(try put(by: V2Login(name: Array("root".utf8), hash: [])).error == nil)
     }
 
-    @Test("users of v2: whoever asks a member that does not know them is a guest")
+    @Test("users of v2: a request through an older member that knows no users runs as a guest")
     func olderMember() throws {
         #expect(try put(by: nil).error?.code == .unauthorized)
     }
 
-    @Test("users of v2: who knows a token may add a member to it, and nothing else")
+    @Test("users of v2: a caller that knows a token may add a member to it, and nothing else")
     func token() throws {
         func refusal(
             _ path: String, _ edit: (inout V2Command) -> Void = { _ in }
@@ -85,7 +85,7 @@ import Testing
         #expect(sent.path.isEmpty && sent.root == .auth)
     }
 
-    @Test("users of v2: no event has anything of them")
+    @Test("users of v2: they appear in no event")
     func events() throws {
         #expect(
             try rig.connection.integer("SELECT count(*) FROM v2_event WHERE length(body) > 0") == 0)
@@ -108,7 +108,7 @@ import Testing
         #expect(throws: V2Failure.self) { try reader.response(about: .users) }
     }
 
-    @Test("users of v2: while those of v3 are checked they have no say")
+    @Test("users of v2: they are ignored while v3 auth is enabled")
     func administrator() throws {
         let options = UserAddOptions(noPassword: true)
         try rig.run(.auth(.addUser(AuthUserAddRequest(name: "root", options: options))))

@@ -1,5 +1,5 @@
 // V2TreeTests.swift: what changes of API v2 leave in the store, step by step.
-// Belongs here: what no client can see, or not without waiting. Never here: answers that a client can compare with
+// Belongs here: what no client can see, or not without waiting. Never here: responses that a client can compare with
 // etcd's (Tests/Conformance/test_v2_random.py).
 
 import Formatting
@@ -72,7 +72,7 @@ private struct TreeRig {
         #expect(try tree.rows("v2_event") == 1000)
     }
 
-    @Test("API v2: large events push out the ones before them, and whoever asks for those is told")
+    @Test("API v2: large events evict earlier ones, and a request for those fails")
     func largeEvents() throws {
         let tree = try TreeRig()
         _ = try tree.run(.put, "/a")
@@ -80,7 +80,7 @@ private struct TreeRig {
         try tables.add(
             TreeEvent(
                 index: 5, path: [], body: [UInt8](repeating: 0, count: V2Limits.eventBytesMax)))
-        // The next leader counts them anew.
+        // The next leader counts them again.
         let next = V2Tree(tables, removalsMax: 1000)
         let response = try next.run(
             V2Command(.put, V2Path(.keys, "/b".utf8)), now: Tick(milliseconds: 0))
@@ -109,7 +109,7 @@ private struct TreeRig {
         #expect(try tree.list().contains("\"/z\""))
     }
 
-    @Test("API v2: large values are read, and end, a few at a time")
+    @Test("API v2: large values are read, and expire, a few at a time")
     func largeValues() throws {
         var tree = try TreeRig()
         for name in ["/a", "/b", "/c"] {
@@ -129,7 +129,7 @@ private struct TreeRig {
         }
     }
 
-    @Test("API v2: a key lives for ever whose end is beyond all dates, or nearly")
+    @Test("API v2: a key never expires if its deadline is near or beyond the maximum date")
     func farEnds() throws {
         let tree = try TreeRig()
         _ = try tree.run(.put, "/a") { $0.timeToLive = 9_223_371_000 }
@@ -138,7 +138,7 @@ private struct TreeRig {
         #expect(try tree.list().contains("expiration"))
     }
 
-    @Test("API v2: what ends with a directory goes with it, in steps if it is much")
+    @Test("API v2: an expired directory's keys are deleted with it, in steps if there are many")
     func expiry() throws {
         var tree = try TreeRig()
         _ = try tree.run(.put, "/dir") {
@@ -161,7 +161,7 @@ private struct TreeRig {
         #expect(try tree.reader.firstExpiry()?.end == nil)
     }
 
-    @Test("API v2: a key whose time is over with that of its directory is told of by that alone")
+    @Test("API v2: a key that expires together with its directory has no event of its own")
     func endTogether() throws {
         var tree = try TreeRig()
         _ = try tree.run(.put, "/dir") {
@@ -189,7 +189,7 @@ private struct TreeRig {
     }
 
     @Test(
-        "API v2: under the next leader a key lives on as long as it had, by a clock that begins anew"
+        "API v2: a key keeps its remaining time under the next leader, whose clock restarts"
     )
     func nextLeader() throws {
         var tree = try TreeRig()
@@ -231,7 +231,8 @@ private struct TreeRig {
     }
 
     @Test(
-        "API v2: one question answers for a key as many do, and leaves to them what has more to it")
+        "API v2: a single query reads a key as the general path does, and leaves it the complex cases"
+    )
     func plainResponse() throws {
         let tree = try TreeRig()
         let part = Array("é<\u{2028}\"🎈\n".utf8) + [0xe2, 0x80, 0xff]

@@ -44,7 +44,7 @@ import Testing
         #expect(compactor.takeDue(now: Tick(milliseconds: .max), compacted: -1) == nil)
     }
 
-    @Test("revisions: every five minutes all but the last so many go")
+    @Test("revisions: every five minutes all but the retained revisions are compacted")
     func revisions() {
         let done = Self.run(.revisions(7), hours: 1)
         let minutes: [Int64] = [10, 15, 20, 25, 30, 35, 40, 45, 50, 55, 60]
@@ -95,7 +95,7 @@ import Testing
         }
     }
 
-    @Test("C6: periodic: who begins to lead has seen the revisions already")
+    @Test("C6: periodic: a new leader uses the revisions that it sampled as a follower")
     func newLeader() {
         // Given a member that followed for longer than the retention
         var compactor = Self.started(.periodic(.seconds(600)))

@@ -86,9 +86,9 @@ import Testing
         #expect(Self.put(rig, from: count))
     }
 
-    // Without this, nobody looks again before the next compaction, and writes are refused until then.
+    // Without this, nothing is checked again before the next compaction, and writes are refused until then.
     @Test(
-        "quota: where values were deleted while there was room, pages are filled anew once it is needed"
+        "quota: space of values deleted earlier is defragmented once it is needed"
     )
     func needLater() throws {
         let rig = try Self.started()
@@ -108,7 +108,7 @@ import Testing
 
     // Without this, writes are refused until somebody calls defrag where a ninth of all rows is gone with a third of
     // the bytes.
-    @Test("quota: under its alarm a small part of all rows is reason enough to fill pages anew")
+    @Test("quota: under the alarm, removing a small share of the rows triggers defragmentation")
     func oldRevisions() throws {
         // Given an alarm, a first pass that found nothing, and an old long value in each fourth key
         let rig = try Self.started()
@@ -125,13 +125,13 @@ import Testing
         let compaction = CompactionRequest(revision: rig.status.revision)
         #expect(Self.isTaken(rig.ask(.compact(compaction))))
         Self.wait(rig)
-        // Then there is room
+        // Then there is space
         #expect(rig.status.alarmKinds == 0)
         #expect(Self.put(rig, from: count))
     }
 
     // API servers of Kubernetes compact every five minutes, under the alarm too.
-    @Test("quota: under its alarm a compaction that removes next to nothing is no reason")
+    @Test("quota: under the alarm, a compaction that removes almost nothing does not defragment")
     func fewRows() throws {
         let rig = try Self.started()
         let count = Self.fill(rig)
@@ -150,7 +150,7 @@ import Testing
     }
 
     // Without this, a snapshot on its way over a slow link keeps writes refused until its end: nothing else ends it.
-    @Test("quota: under its alarm pages are filled anew even while somebody copies the database")
+    @Test("quota: under the alarm, defragmentation runs even while the database is being copied")
     func copied() throws {
         // Given a copy that keeps more versions of pages than packing would add to otherwise
         let overlayBytesMax = 16 << 20
@@ -169,7 +169,7 @@ import Testing
         #expect(copy.isTooOld(overlayBytesMax: overlayBytesMax / 16))
     }
 
-    @Test("quota: a leader after the one that filled pages anew does so from the beginning")
+    @Test("quota: a new leader restarts defragmentation from the beginning")
     func nextLeader() throws {
         // Given a compaction that is done, and an alarm that is not over yet
         let rig = try Self.started()
@@ -178,7 +178,7 @@ import Testing
         for _ in 0..<60 where !rig.output.reports.contains(compacted) { rig.settle(after: 10) }
         #expect(rig.output.reports.contains(compacted))
         #expect(rig.status.alarmKinds == 1 << 1)
-        // When the member starts anew
+        // When the member restarts
         let again = try ReplicaRig(disk: rig.disk.afterCrash(.everything)) {
             $0.executor.quotaBytes = Self.quota
         }
@@ -187,7 +187,7 @@ import Testing
         #expect(again.status.alarmKinds == 0)
     }
 
-    @Test("defragment: a call has pages filled anew at any quota, once after a compaction")
+    @Test("defragment: a request defragments at any quota, once per compaction")
     func defragment() throws {
         // Given a store without a quota, of which two fifths are gone
         let rig = try Self.started(quota: nil)

@@ -15,7 +15,7 @@ import TestSupport
 @Suite struct ReplicaBackgroundTests {
     // MARK: compaction
 
-    @Test("compaction: it holds at once, and rows go in paced steps")
+    @Test("compaction: it takes effect at once, and rows are removed in paced steps")
     func pacedCompaction() throws {
         // Given a history
         let rig = try ReplicaRig.started {
@@ -123,8 +123,8 @@ import TestSupport
         #expect(rows[3] > 3 * most - 1000 && rows.last == most)
     }
 
-    // Without this, it is tried again with the same length for ever, and what is due with it comes to nothing too.
-    @Test("compaction: a step that came to nothing is tried again soon, with half of its length")
+    // Without this, it is tried again with the same length forever, and what is due with it comes to nothing too.
+    @Test("compaction: an aborted step is retried soon, at half its length")
     func halvedStep() {
         var settings = ReplicaSettings(
             identity: ReplicaRig.identity,
@@ -158,7 +158,7 @@ import TestSupport
         }
     }
 
-    @Test("compaction: rows of a later one keep nobody who waits for an earlier one")
+    @Test("compaction: a request does not wait for the rows of a later compaction")
     func overtaken() throws {
         let rig = try ReplicaRig.started { $0.compactionBatchLimit = 1 }
         for number in 0..<800 { _ = rig.ask(.put("k", "\(number)")) }
@@ -237,12 +237,12 @@ import TestSupport
                     .compact(CompactionRequest(revision: revision, physical: true)), after: 2_000)))
     }
 
-    @Test("quota: what does not fit raises the alarm, which ends once there is room again")
+    @Test("quota: a write that does not fit raises the alarm, which clears once space is free")
     func quota() throws {
-        // Given a store with room for a few pages, all of them used
+        // Given a store with space for a few pages, all of them used
         let rig = try full()
         #expect(rig.output.reports.contains(.quotaReached(true)))
-        // Then even what would fit is refused, and deleting alone gives no room: history counts
+        // Then even what would fit is refused, and deleting alone frees no space: history counts
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
         #expect(isTaken(rig.ask(.delete("k0"))))
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
@@ -250,13 +250,15 @@ import TestSupport
         try freeSpace(in: rig)
         // Then the alarm is gone, for everybody
         #expect(rig.status.alarmKinds == 0)
-        let told = rig.output.reports.last { if case .quotaReached = $0 { true } else { false } }
-        #expect(told == .quotaReached(false))
+        let reported = rig.output.reports.last {
+            if case .quotaReached = $0 { true } else { false }
+        }
+        #expect(reported == .quotaReached(false))
         #expect(isTaken(rig.ask(.put("k", ""))))
     }
 
-    // API servers of Kubernetes compact only after such a transaction: without this, the alarm never ends by itself.
-    @Test("quota: whoever is to compact can be agreed on under the alarm, and nothing else is put")
+    // API servers of Kubernetes compact only after such a transaction: without this, the alarm never clears.
+    @Test("quota: under the alarm only the transaction that elects a compactor may put")
     func compactionClaim() throws {
         let rig = try full()
         func txn(_ key: Bytes, _ value: Bytes, and others: RequestOp...) -> Outcome? {
@@ -332,7 +334,7 @@ import TestSupport
         #expect(isTaken(rig.ask(.put("k", ""))))
     }
 
-    @Test("quota: an alarm with two causes ends with the second")
+    @Test("quota: an alarm with two causes clears once both are gone")
     func quotaAndDisk() throws {
         let rig = try full()
         rig.disk.setCapacity(rig.disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
@@ -346,8 +348,8 @@ import TestSupport
         #expect(rig.status.alarmKinds == 0)
     }
 
-    // Alert rules hold the whole file against the quota: without this, they tell of little space where a fifth is free.
-    @Test("quota: a file nearly as large gives back free pages that it would keep otherwise")
+    // Alert rules hold the whole file against the quota: without this, they report low space where a fifth is free.
+    @Test("quota: a file near the quota releases free pages that it would otherwise keep")
     func fileNearQuota() throws {
         // Given a file above nine tenths of the quota, of which less than a quarter is free
         let quota: Int64 = 32 << 20
@@ -365,10 +367,10 @@ import TestSupport
         #expect(free > ReplicaLimits.freePagesKept)
     }
 
-    // Without this, a quarter of the file is kept for reuse, and the alarm stays until there is room elsewhere.
+    // Without this, a quarter of the file is kept for reuse, and the alarm stays until there is space elsewhere.
     @Test("disk full: deleting and compacting ends the alarm, for the file shrinks")
     func diskFullAndCompacted() throws {
-        // Given a disk with less room than the next checkpoint might need
+        // Given a disk with less space than the next checkpoint might need
         let rig = try ReplicaRig.started(segmentBytes: 8 << 20)
         let value = String(repeating: "x", count: 1_000_000)
         for number in 10..<55 { #expect(isTaken(rig.ask(.put("k\(number)", value)))) }
@@ -383,12 +385,12 @@ import TestSupport
         for _ in 0..<8 { rig.settle(after: 10) }
         while try !rig.checkpointStep(pages: 4096) { rig.settle() }
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
-        // Then there is room again
+        // Then there is space again
         #expect(rig.status.alarmKinds == 0)
         #expect(isTaken(rig.ask(.put("k", ""))))
     }
 
-    @Test("disk full: no pages are moved while deletions need all the room that the log has")
+    @Test("disk full: no pages are moved while deletions need all the space that the log has")
     func scarceLog() throws {
         let rig = try ReplicaRig.started()
         let executor = try #require(rig.replica.tip?.executor)
@@ -405,7 +407,7 @@ import TestSupport
         #expect(late.reclaimsSpace && late.defragments)
     }
 
-    // Without this, clients are refused, and the leader goes on deleting by itself.
+    // Without this, clients are refused, and the leader goes on deleting in the background.
     @Test("M4: while data is corrupt a leader compacts nothing and ends no lease, and says so")
     func corruptData() throws {
         // Given a lease, and a compaction that is under way
@@ -441,14 +443,14 @@ import TestSupport
         #expect(try Self.rows(rig) < rows)
     }
 
-    @Test("quota: marks leave a gap, so that the alarm does not come and go with every put")
+    @Test("quota: hysteresis keeps the alarm from flapping")
     func quotaMarks() {
         #expect(QuotaThresholds.low(1000) == 900)
-        // And operators are told once each time that it comes near
+        // And operators are warned once each time the size approaches the quota
         var watch = QuotaMonitor()
-        let told = [800, 801, 802, 701, 801, 700, 801].map {
+        let reported = [800, 801, 802, 701, 801, 700, 801].map {
             watch.crossesWarningThreshold(1000, bytesInUse: $0)
         }
-        #expect(told == [false, true, false, false, false, false, true])
+        #expect(reported == [false, true, false, false, false, false, true])
     }
 }

@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    @Test("founding: a member takes one order in its life, and the same one again")
+    @Test("bootstrap: a member accepts only one request, and retries of it")
     func once() {
         var member = participant(1)
         #expect(member.response(challenge: Bytes()).state == .waiting)
@@ -40,7 +40,7 @@ import Testing
     }
 
     @Test(
-        "founding: an order for an earlier process, for others, or for one that lost its data is refused"
+        "bootstrap: a request for an earlier process, for others, or for one that lost its data is refused"
     )
     func refused() {
         var (member, lost) = (participant(1), participant(1, isLost: true))
@@ -77,7 +77,7 @@ import Testing
         #expect(LeavingStep(response(3), to: .with { $0.count = -1 }, of: "etcd-2") == .done)
     }
 
-    @Test("founding: who has not looked, or sees another cluster, takes no order")
+    @Test("bootstrap: a member refuses a request before probing, or if it sees another cluster")
     func sight() {
         let cluster = ClusterIdentity.clusterID(memberIDs: [1, 2])
         var member = participant(1)
@@ -93,7 +93,7 @@ import Testing
         #expect(member.accept(order(for: 1, 1, 2)) == nil)
     }
 
-    @Test("founding: of two orders that share a member, no more than one is taken by all")
+    @Test("bootstrap: of two requests that share a member, at most one is accepted by all")
     func overlapping() {
         let (first, second): ([UInt64], [UInt64]) = ([1, 2, 3], [3, 4, 5])
         for orders in [[first, second], [second, first]] {
@@ -140,7 +140,7 @@ import Testing
         }
     }
 
-    @Test("founding: nobody gets an order before all answer without data")
+    @Test("bootstrap: no request is sent until all members report that they have no data")
     func steps() {
         let (one, two) = (response(1, .waiting), response(2, .waiting))
         #expect(step([one, nil]) == .wait("no response from p1"))

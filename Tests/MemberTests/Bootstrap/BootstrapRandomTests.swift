@@ -58,7 +58,7 @@ private struct Town {
         Int.random(in: 0..<100, using: &random) < percent
     }
 
-    /// What a member answers.
+    /// A member's response.
     func response(_ place: Int) -> ParticipantResponse {
         var response = members[place].participant.response(challenge: Bytes())
         if let order = members[place].order {
@@ -98,7 +98,7 @@ private struct Town {
         }
     }
 
-    /// A founder asks the others, and votes if they are enough.
+    /// An initial member probes the others, and votes if enough of them confirm it.
     mutating func check(_ place: Int) {
         guard let order = members[place].order, !members[place].votes else { return }
         var responses: [BootstrapVerdict] = []
@@ -136,7 +136,7 @@ private struct Town {
 }
 
 @Suite struct BootstrapRandomTests {
-    @Test("founding: whatever operators, networks and disks do, there is one cluster at most")
+    @Test("bootstrap: whatever operators, networks and disks do, there is one cluster at most")
     func one() {
         var count = 0
         for seed in 0..<500 {

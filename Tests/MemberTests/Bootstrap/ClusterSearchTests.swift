@@ -1,4 +1,4 @@
-// ClusterSearchTests.swift: a member without data: what it writes down, and whom it asks for a place.
+// ClusterSearchTests.swift: a member without data: what it persists, and where it asks to join.
 // Belongs here: ClusterSearch.swift on a disk in memory. Never here: which order is taken
 // (BootstrapParticipantTests.swift).
 
@@ -30,7 +30,7 @@ import Testing
         }
     }
 
-    @Test("search: an order is on the disk once it is taken, and ends the search for ever")
+    @Test("search: an accepted bootstrap request is persisted, and ends the search permanently")
     func initialMember() throws {
         let directory = try DataDirectory(path: "data", disk: disk)
         var member = try #require(try search(directory))
@@ -45,7 +45,7 @@ import Testing
         #expect(try search(directory) == nil)
     }
 
-    @Test("search: a removed member founds nothing, and begins anew where it gets a place")
+    @Test("search: a removed member never bootstraps, and starts over once it is admitted")
     func removed() throws {
         let directory = try DataDirectory(path: "data", disk: disk)
         let former = StoredIdentity(Identity(clusterID: 3, memberID: 4))
@@ -70,7 +70,7 @@ import Testing
         #expect(try !directory.wasRemoved())
     }
 
-    @Test("search: members of two clusters are asked for no place, nor anybody when all are there")
+    @Test("search: no join request is sent if two clusters are seen, or the cluster is complete")
     func sight() throws {
         var member = try #require(try search(DataDirectory(path: "data", disk: disk)))
         let running = response(.running, cluster: 3)

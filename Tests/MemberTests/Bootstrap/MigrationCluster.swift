@@ -7,7 +7,7 @@ import Testing
 @testable import Etcd
 @testable import Member
 
-/// A few members, from what etcd left to a founded cluster.
+/// A few members, from what etcd left to a bootstrapped cluster.
 struct MigrationCluster {
     private struct Member {
         let id: UInt64
@@ -68,7 +68,7 @@ struct MigrationCluster {
     mutating func run() throws {
         // Trouble first, then everybody stays up, and nothing is lost.
         while now < 60_000, !isDone { try step(isCalm: now > 20_000) }
-        #expect(isDone, "nothing was founded in 60 s")
+        #expect(isDone, "nothing was bootstrapped in 60 s")
         let bootstrapped = Set(members.compactMap { $0.vote?.state.finalDigest })
         #expect(bootstrapped.count == 1)
         let digest = try #require(bootstrapped.first)

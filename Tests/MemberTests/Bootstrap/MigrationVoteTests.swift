@@ -7,7 +7,7 @@ import Testing
 @testable import Etcd
 @testable import Member
 
-@Suite("Takeover: whose data counts")
+@Suite("Migration: the vote on which member's data is used")
 struct MigrationVoteTests {
     @Test("a single member goes on with its own data at once")
     func single() throws {
@@ -47,8 +47,8 @@ struct MigrationVoteTests {
         #expect(holder.respond(to: longer, at: now).rejection == .ahead)
     }
 
-    // Without this, a minority with a removed member founds a second cluster, where its log is two changes behind.
-    @Test("who holds pages asks for the votes of those that they were made with")
+    // Without this, a minority with a removed member bootstraps a second cluster, where its log is two changes behind.
+    @Test("a member with migrated pages requests votes from the members recorded with them")
     func voters() throws {
         var now = Tick(milliseconds: 0)
         var member = MigrationVote.sample(id: 3, voters: [1, 2, 3, 4, 5], last: 20)
@@ -71,7 +71,7 @@ struct MigrationVoteTests {
         }
     }
 
-    @Test("a canvass promises nothing")
+    @Test("a pre-vote promises nothing")
     func canvass() throws {
         var voter = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
         let before = voter.state
@@ -80,7 +80,7 @@ struct MigrationVoteTests {
         #expect(voter.state == before)
     }
 
-    @Test("members of other pasts are told apart, and wait")
+    @Test("members with different histories are detected, and wait")
     func foreign() throws {
         let now = Tick(milliseconds: 0)
         var member = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
@@ -97,7 +97,7 @@ struct MigrationVoteTests {
         #expect(member.state.vote == 0)
     }
 
-    @Test("who was added later shows it by having all that is agreed here, and by its content")
+    @Test("a member added later is recognized by its committed entries and its content")
     func added() throws {
         let member = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
         func isContinued(_ request: MigrationRequest) -> Bool {
@@ -139,7 +139,7 @@ struct MigrationVoteTests {
     }
 
     @Test(
-        "whatever is lost, late or restarted, one member's pages win, and nothing agreed is missing",
+        "despite loss, delay and restarts one member's pages win, with every committed entry",
         arguments: 0..<200)
     func random(seed: Int) throws {
         var town = MigrationCluster(seed: UInt64(seed))

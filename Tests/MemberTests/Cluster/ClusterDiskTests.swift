@@ -39,7 +39,7 @@ import TestSupport
     }
 
     // Without this, the leader gives up leadership, and nobody can be elected without the vote of its disk.
-    @Test("slow disk: a leader stays while a majority needs its disk, and hands over after that")
+    @Test("slow disk: a leader stays while the quorum needs its disk, then transfers leadership")
     func slowLeader() throws {
         let away = (leader + 1) % 3
         cluster.kill(away)
@@ -95,7 +95,7 @@ import TestSupport
     }
 
     // Without this, it keeps leadership, and no write goes on until somebody restarts it.
-    @Test("slow disk: a leader with a read that does not get on hands over")
+    @Test("slow disk: a leader with a stalled read transfers leadership")
     func readThatHangs() throws {
         let cluster = try ClusterWorld(3) { $0.overlayBytesMax = 256 << 10 }
         let leader = try #require(cluster.awaitLeader())
@@ -112,14 +112,14 @@ import TestSupport
         }
         let next = try #require(cluster.awaitLeader(not: leader))
         guard case .response? = cluster.ask(next, .put("k", "v")) else {
-            Issue.record("no answer after \(rounds) rounds")
+            Issue.record("no response after \(rounds) rounds")
             return
         }
         store.checkIn(reader)
     }
 
     // Without this, they end with "server stopped", on members that go on.
-    @Test("failed disk: what others ask of a leader is answered under the next one, also if begun")
+    @Test("failed disk: forwarded requests complete under the next leader, even if started")
     func failedLeader() throws {
         let asked = cluster[(leader + 1) % 3]
         cluster[leader].disk.inject(.ioError, onNext: .sync)
@@ -142,14 +142,14 @@ import TestSupport
     }
 
     // Without this, the other one takes entries until its log is full, and deletions stand behind those that it has no
-    // room for.
+    // space for.
     @Test("disk full: while another member is away puts are refused, and deletions go on")
     func fullAndAway() throws {
         let away = (leader + 1) % 3
         #expect(put("a"))
         cluster.kill(away)
         cluster.run(milliseconds: 5000)
-        #expect(put("b"), "to be away is no reason by itself")
+        #expect(put("b"), "an absent member alone does not block puts")
         #expect(cluster[leader].status.alarmKinds == 0)
         let disk = cluster[(leader + 2) % 3].disk
         disk.setCapacity(disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)

@@ -29,10 +29,10 @@ import Transport
         ReplicaRequest(origin: .replica, body: .put(key, "1"), byteCount: 8)
     }
 
-    // Two members may lose their disks while the third is down, and begin the cluster anew by the same flags: same ids
+    // Two members may lose their disks while the third is down, and bootstrap again with the same flags: same ids
     // everywhere. Without this, the third one's data is "repaired" to theirs when it comes back.
-    @Test("K10: who has data takes nothing from members that began without it")
-    func begunAnew() throws {
+    @Test("K10: a member with data accepts nothing from a cluster bootstrapped without it")
+    func bootstrappedAgain() throws {
         let (cluster, _) = try cluster()
         for number in 0..<20 { #expect(cluster.ask(0, .put("old", "\(number)")) != nil) }
         cluster.run(milliseconds: 300)
@@ -63,7 +63,7 @@ import Transport
     // Without this, a routine restart of the healthy leader makes the member with the full disk the leader, and nobody
     // can write.
     @Test(
-        "disk full: a leader hands over to one that has space, also if it was handed leadership itself"
+        "disk full: a leader transfers leadership to a member with space, even right after a transfer"
     )
     func fullLeader() throws {
         let (cluster, leader) = try cluster()
@@ -78,9 +78,9 @@ import Transport
         #expect(try cluster[leader].content().keys.keys.sorted() == ["a"])
     }
 
-    // Without this, a leader that has space takes all that comes, until the others have no room for a deletion.
+    // Without this, a leader that has space takes all that comes, until the others have no space for a deletion.
     @Test(
-        "disk full: without a quorum that has space writes are refused, whoever leads, and deletions go on"
+        "disk full: without a quorum that has space writes are refused, under any leader, and deletions go on"
     )
     func fullFollowers() throws {
         let (cluster, leader) = try cluster()
@@ -101,9 +101,9 @@ import Transport
         #expect(cluster[leader].status.alarmKinds == 0)
     }
 
-    // Without this, a member that restarts counts its requests from 1 again, and the leader's late answer to a request
-    // from before the restart acknowledges another one, which has not been carried out.
-    @Test("forwarding: an answer to what was asked before a restart meets no request of now")
+    // Without this, a member that restarts counts its requests from 1 again, and the leader's late response to a
+    // request from before the restart acknowledges another one, which has not been executed.
+    @Test("forwarding: a response to a request from before a restart matches no new request")
     func sequences() {
         var before = ForwardTable(seed: 1)
         var after = ForwardTable(seed: 2)
@@ -115,7 +115,7 @@ import Transport
         #expect(ForwardTable(seed: .max).count == 0)
     }
 
-    // Without this, a leader answers renewals from memory as long as it takes itself for the leader. Who is cut off
+    // Without this, a leader serves renewals from memory as long as it takes itself for the leader. A client cut off
     // with it believes in a lease that the next leader revokes.
     @Test("L12: a leader that is cut off does not say that a lease was renewed")
     func staleRenewal() throws {
@@ -154,7 +154,7 @@ import Transport
         #expect(message.suffix(4) == [0x12, 2, 8, 5])
     }
 
-    @Test("gathering: keep-alives that wait for a round of heartbeats are counted as reads are")
+    @Test("coalescing: keep-alives that wait for a round of heartbeats are counted as reads are")
     func gatheredRenewals() throws {
         let (cluster, leader) = try cluster()
         for _ in 0..<20 {
@@ -164,9 +164,9 @@ import Transport
         #expect(cluster[leader].replica.reads.coalescer.lastGroupSize == 20)
     }
 
-    // A follower's request proves that the leader led when it was sent. The leader may stall, and its answer come after
-    // another one was elected and has revoked the lease.
-    @Test("L12: the answer of a leader that another has followed since counts for nothing")
+    // A follower's request proves that the leader led when it was sent. The leader may stall, and its response come
+    // after another one was elected and has revoked the lease.
+    @Test("L12: a response from a deposed leader is ignored")
     func lateRenewal() throws {
         let (cluster, leader) = try cluster()
         let grant = ReplicaRequest.Body.leaseGrant(LeaseGrantRequest(ttl: 60, id: 5))
@@ -176,10 +176,10 @@ import Transport
         let renewal = ReplicaRequest.Body.leaseKeepAlive(LeaseKeepAliveRequest(id: 5))
         let ticket = follower.send(renewal)
         let late = try cluster.holdResponses(of: leader, to: place)
-        #expect(late.count == 1, "the leader answers at once: the request proves that it leads")
+        #expect(late.count == 1, "the leader responds at once: the request proves that it leads")
         cluster.isolate(leader)
         _ = try #require(cluster.awaitLeader(not: leader))
-        // The next leader was asked as well: its answer is the only one.
+        // The next leader was asked as well: its response is the only one.
         cluster.run(milliseconds: 100)
         #expect(follower.output.outcome(of: ticket) != nil)
         late.forEach(follower.replica.receivedResponse)
@@ -187,9 +187,9 @@ import Transport
         #expect(follower.output.outcomes.count { $0.ticket == ticket } == 1)
     }
 
-    // The leader's log is cut on disk, by another thread, before its core is told. Without this, a leader that is asked
-    // for entries that are gone asks the core again, which asks it again, until the stack is used up.
-    @Test("lag: entries that were just cut off the log are asked for once, then a snapshot is")
+    // The leader's log is cut on disk, by another thread, before its core is notified. Without this, a leader that is
+    // asked for entries that are gone asks the core again, which asks it again, until the stack is used up.
+    @Test("lag: entries just truncated from the log are requested once, then a snapshot is")
     func cutLog() throws {
         let (cluster, leader) = try cluster()
         let behind = (leader + 1) % 3
@@ -200,7 +200,7 @@ import Transport
             let value = (0..<1024).map { _ in "\(generator.next())" }.joined()
             _ = cluster.ask(leader, .put("k\(number)", value))
         }
-        // A member that starts anew holds no applied entries in memory.
+        // A member that restarts holds no applied entries in memory.
         for place in 0..<3 where place != behind { cluster.kill(place) }
         for place in 0..<3 where place != behind { try cluster.start(place, initialMembers: 3) }
         let next = try #require(cluster.awaitLeader())
@@ -231,7 +231,7 @@ import Transport
         let ends = (0..<3).map { place in
             cluster.disk(of: place).contents(path).lastIndex { $0 != 0 } ?? 0
         }
-        // A member that starts anew holds no applied entries in memory.
+        // A member that restarts holds no applied entries in memory.
         for place in others { cluster.kill(place) }
         for place in others { try cluster.start(place, initialMembers: 3) }
         let next = try #require(cluster.awaitLeader())
@@ -243,10 +243,10 @@ import Transport
         cluster.run(milliseconds: 1000)
         #expect(cluster.snapshotFetches.contains { $0.member == behind })
         #expect(cluster[next].replica.failure == nil)
-        let isTold = cluster[next].output.reports.contains {
+        let isReported = cluster[next].output.reports.contains {
             if case .logCorrupt = $0 { true } else { false }
         }
-        #expect(isTold)
+        #expect(isReported)
     }
 
     // A reader may pin an old state for seconds, and each entry that is applied meanwhile brings new pages.
@@ -272,7 +272,7 @@ import Transport
     }
 
     // If what a checkpoint has yet to write is no reason to wait, it takes memory without end on a slow disk.
-    @Test("memory: a follower whose checkpoint does not get on takes no entries until it does")
+    @Test("memory: a follower accepts no entries while its checkpoint is stalled")
     func slowCheckpoint() throws {
         let limit = 256 << 10
         let (cluster, leader) = try cluster { $0.overlayBytesMax = limit }
@@ -301,10 +301,10 @@ import Transport
         #expect(cluster[place].replica.node.applied >= last)
     }
 
-    // Without this, such answers wait for entries that have nothing to do with them, until the client takes its lease
+    // Without this, such responses wait for entries that have nothing to do with them, until the client takes its lease
     // for lost.
     @Test(
-        "lag: a member that is behind tells at once that a lease lives, and later of its end and of writes"
+        "lag: a lagging member confirms a live lease at once, but delays expiry and write responses"
     )
     func behind() throws {
         let (cluster, leader) = try cluster()
@@ -334,7 +334,7 @@ import Transport
     }
 
     // Without this, the keep-alives of a paused leader's followers hang until its connections count as lost.
-    @Test("lease: a keep-alive that a paused leader did not answer is answered by the next one")
+    @Test("lease: the next leader serves a keep-alive that a paused leader left pending")
     func pausedLeader() throws {
         let (cluster, leader) = try cluster()
         _ = cluster.ask(leader, .leaseGrant(LeaseGrantRequest(ttl: 5, id: 5)))
@@ -350,7 +350,7 @@ import Transport
         #expect(try DecodedLeaseResponse(decoding: bytes).ttl == 5)
     }
 
-    @Test("lag: answers that can't be given yet count as what is under way, until they expire")
+    @Test("lag: deferred responses count as in flight until they expire")
     func ahead() {
         var table = ForwardTable(seed: 1)
         var request = Self.request("a")
@@ -369,7 +369,7 @@ import Transport
 
     // Without this, a member never publishes its name again once that has waited too long for the way to the leader,
     // and a new one never becomes a voter.
-    @Test("K9: a member whose way to the leader was cut publishes itself once it is not")
+    @Test("K9: a member cut off from the leader publishes itself once the link is back")
     func latePublishing() throws {
         let cluster = try ClusterWorld(3)
         let leader = try #require(cluster.awaitLeader())
@@ -390,8 +390,8 @@ import Transport
         #expect(row?.clientURLs == ["http://127.0.0.1:9999"])
     }
 
-    // No frame takes more than 20 MiB of requests or answers: without this, so much in one turn ends the process.
-    @Test("G12: what a turn forwards is cut into frames; an answer may be larger than any")
+    // No frame takes more than 20 MiB of requests or responses: without this, so much in one turn ends the process.
+    @Test("G12: what a turn forwards is cut into frames; a response may be larger than any")
     func frames() throws {
         let large = [UInt8](repeating: 7, count: 1 << 20)
         let requests = (UInt64(1)...30).map { number in
@@ -429,7 +429,7 @@ import Transport
 
     // Without this, the connection is closed instead, and with it everything under way fails.
     @Test(
-        "G12: where too many answers wait already, a large one gives way to a word, a small one stays"
+        "G12: when too many responses wait, a large one is dropped for an error, a small one is kept"
     )
     func shortened() {
         let sizes = [ClientMemory.smallBytesMax, ClientMemory.smallBytesMax + 1]
@@ -439,14 +439,14 @@ import Transport
         }.map(ForwardFrames.droppingIfLarge)
         #expect(responses[0].byteCount == sizes[0])
         guard case .failure(let status) = responses[1].content else {
-            Issue.record("a large answer was kept")
+            Issue.record("a large response was kept")
             return
         }
         #expect(status == EtcdError.responseDropped.status)
         #expect(responses[1].sequence == 7 && responses[1].index == 3)
     }
 
-    @Test("codec: a release that does not know the news of a commit takes it for an append")
+    @Test("codec: an older release decodes a commit notification as an append")
     func committed() throws {
         let last = EntryID(term: Term(2), index: LogIndex(7))
         let news = Message(
@@ -460,7 +460,7 @@ import Transport
             fields.message?.body == .append(previous: last, entries: [], commit: LogIndex(7)))
     }
 
-    @Test("codec: numbers from which nobody can count on are no message")
+    @Test("codec: a message with counters that would overflow is rejected")
     func hostileNumbers() throws {
         for kind in 1...13 as ClosedRange<UInt64> {
             var fields = RaftMessageFields()

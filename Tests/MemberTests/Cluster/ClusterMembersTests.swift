@@ -1,4 +1,4 @@
-// ClusterMembersTests.swift: members that come, go, lag and are damaged, in one process.
+// ClusterMembersTests.swift: members that come, go, lag and are corrupt, in one process.
 // Belongs here: what the replicas of a cluster do about it. Never here: rules of one request
 // (ReplicaMembersTests.swift).
 // Source: Rules.md K2-K6, K9; Raft paper §6; Replication.md, "Membership".
@@ -71,7 +71,7 @@ import TestSupport
         #expect(rows.first { $0.id == id }?.clientURLs.isEmpty == false)
     }
 
-    @Test("K10: a new leader calls its table old until an entry of its own term is agreed")
+    @Test("K10: a new leader marks its table stale until an entry of its own term commits")
     func tableOfNewLeader() throws {
         let cluster = try ClusterWorld(3)
         let old = try #require(cluster.awaitLeader())
@@ -96,7 +96,7 @@ import TestSupport
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
         guard case .response? = cluster.ask(leader, .put("before", "1")) else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
         let (place, id) = try Self.add(cluster, isLearner: true)
@@ -113,7 +113,7 @@ import TestSupport
         for rig in cluster.rigs.compactMap({ $0 }) { #expect(Self.voters(rig) == 4) }
     }
 
-    @Test("K5: a removed member is told, and the others go on without it")
+    @Test("K5: a removed member is notified, and the others continue without it")
     func removal() throws {
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
@@ -127,19 +127,19 @@ import TestSupport
         #expect(cluster[gone].output.reports.contains(.removed))
         #expect(Self.voters(cluster[leader]) == 2)
         guard case .response? = cluster.ask(leader, .put("after", "1")) else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
     }
 
-    /// Has the leader hand over to another member.
+    /// Has the leader transfer leadership to another member.
     private static func transferLeadership(_ cluster: ClusterWorld, to next: Int) throws {
         let leader = try #require(cluster.leader)
         _ = cluster.ask(leader, .moveLeader(to: ClusterWorld.member(next)))
         #expect(cluster.leader == next)
     }
 
-    @Test("K3: a new leader knows whom it hears, and keeps the last voter that is needed")
+    @Test("K3: a new leader knows which peers are connected, and keeps a voter that is needed")
     func removalUnderNewLeader() throws {
         let cluster = try Self.settled()
         let old = try #require(cluster.leader)
@@ -149,7 +149,7 @@ import TestSupport
         let remove = ReplicaRequest.Body.memberRemove(MemberRemoveRequest(id: ClusterWorld.id(old)))
         #expect(cluster.ask(next, remove) == .failure(EtcdError.unhealthy.status))
         guard case .response? = cluster.ask(next, .put("after", "1")) else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
     }
@@ -183,7 +183,7 @@ import TestSupport
         #expect(Self.voters(cluster[next]) == 2)
         #expect(cluster[leader].output.reports.contains(.removed))
         guard case .response? = cluster.ask(next, .put("after", "1")) else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
     }
@@ -198,7 +198,7 @@ import TestSupport
         #expect(!cluster[0].status.leadsAsSoleVoter)
         #expect(Self.voters(cluster[place]) == 2)
         guard case .response? = cluster.ask(place, .put("two", "1")) else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
         cluster.isolate(place)
@@ -245,7 +245,7 @@ import TestSupport
         #expect(try cluster[place].content().keys["kept"] != nil)
     }
 
-    @Test("damage: a page that can't be applied is asked for, and nothing more is applied")
+    @Test("corruption: applying stops at a corrupt page, and a copy is requested")
     func corruption() throws {
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
@@ -272,7 +272,7 @@ import TestSupport
         #expect(rig.replica.failure == nil)
         // The others are not held up.
         guard case .response? = cluster.ask(leader, .put("on", "1")) else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
         // What was not applied meanwhile takes a new start.
@@ -280,8 +280,8 @@ import TestSupport
         #expect(rig.output.reports.contains(.repaired(restarts: true)))
     }
 
-    @Test("damage: a member whose pages are whole again goes on as before")
-    func mendedPages() throws {
+    @Test("corruption: a member resumes once its pages are repaired")
+    func repairedPages() throws {
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
         let rig = cluster[(leader + 1) % 3]
@@ -296,16 +296,16 @@ import TestSupport
         let asked = rig.output.repairs.count
         cluster.run(milliseconds: 3000)
         #expect(rig.output.repairs.count == asked)
-        // Nobody knows where the difference is, so no page settles it.
+        // The location of the difference is unknown, so no single page repairs it.
         rig.replica.integrity.noteCorruption(.everything, because: error)
         rig.replica.pagesRepaired([3], remaining: [])
         #expect(rig.replica.corruption == .everything)
     }
 
     /// Of scenario corruption, seed 8000056: without this, each second attempt comes too soon after the last to be
-    /// begun, and so the third member is never asked; leadership goes to and fro between the two that are damaged.
-    @Test("damage: all are asked by turns, and leadership comes to one that is whole")
-    func damageOfTwo() throws {
+    /// begun, and so the third member is never asked; leadership alternates between the two that are corrupt.
+    @Test("corruption: peers are asked in rotation, and an intact member becomes leader")
+    func twoCorruptMembers() throws {
         let cluster = try Self.settled()
         let error = StorageError.corruptPage(page: 3, reason: "test")
         for place in 0..<2 {
@@ -326,8 +326,8 @@ import TestSupport
         #expect(rig.output.repairSources.starts(with: [2, 1, 2, 1].map(ClusterWorld.id)))
     }
 
-    @Test("damage: a sole member has nobody to ask, and raises CORRUPT")
-    func damageAlone() throws {
+    @Test("corruption: a single node has no peer to repair from, and raises CORRUPT")
+    func corruptSingleNode() throws {
         let rig = try ReplicaRig.started()
         let error = StorageError.corruptPage(page: 3, reason: "test")
         rig.replica.integrity.noteCorruption(.pages([3]), because: error)
@@ -340,10 +340,10 @@ import TestSupport
     @Test(
         "divergence: a member whose intact database does not fit its log stops, and repairs nothing"
     )
-    func damageBeforeStart() throws {
+    func corruptionBeforeStart() throws {
         func checkpointed(_ value: String) throws -> ReplicaRig {
             let rig = try ReplicaRig.started()
-            // Somebody else who may have a good copy
+            // A peer that may have an intact copy
             let learner = MemberAddRequest(peerURLs: ["http://x:1"], isLearner: true)
             _ = rig.ask(.memberAdd(learner, nonce: 1))
             _ = rig.ask(.put("a", value))
@@ -369,8 +369,8 @@ import TestSupport
     }
 
     // Without this, it stalls, says that it is ready, and serves what was true at the last checkpoint.
-    @Test("damage: a sole member that can't apply its log again ends, and names the page")
-    func damageInRedo() throws {
+    @Test("corruption: a single node that cannot replay its log exits, and names the page")
+    func corruptionInRedo() throws {
         let rig = try ReplicaRig.started()
         let value = String(repeating: "v", count: 1000)
         for number in 0..<20 { _ = rig.ask(.put("k\(number)", value)) }
@@ -389,7 +389,7 @@ import TestSupport
                 #expect("\(failure)".contains("page \(page + 1) of the database file"))
                 #expect("\(failure)".contains("restore a backup"))
             }
-            // Who can't read who the members are hopes for others
+            // A member that cannot read its member table assumes that it has peers
             #expect(
                 !again.replica.integrity.repair.isStalled
                     || again.replica.node.membership.members.isEmpty)
@@ -399,8 +399,8 @@ import TestSupport
         #expect(ended > 0)
     }
 
-    @Test("damage: a follower that can't read events from its history goes on, and is mended")
-    func damageOfHistory() throws {
+    @Test("corruption: a follower that can't read events from its history goes on, and is repaired")
+    func corruptHistory() throws {
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
         let sick = (leader + 1) % 3
@@ -427,8 +427,8 @@ import TestSupport
         #expect(found > 0)
     }
 
-    @Test("damage: whoever meets a bad page, also who sends it to another member, has it mended")
-    func damageMetBySender() throws {
+    @Test("corruption: a corrupt page found while sending it to a peer is repaired too")
+    func corruptionFoundBySender() throws {
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
         let sick = (leader + 1) % 3
@@ -449,10 +449,10 @@ import TestSupport
         #expect(cluster[sick].output.repairs.contains(.pages([page])))
     }
 
-    // Of scenario corruption, seed 4007488: SQLite takes a free page without reading it. Without this, nobody notes
+    // Of scenario corruption, seed 4007488: SQLite takes a free page without reading it. Without this, nothing records
     // that its old bytes are bad, and each batch that takes it fails until a scrub comes by.
-    @Test("damage: a free page that is bad is told of by the first batch that takes it")
-    func damageOfFreePage() throws {
+    @Test("corruption: a corrupt free page is reported by the first batch that allocates it")
+    func corruptFreePage() throws {
         let rig = try ReplicaRig.started()
         let value = String(repeating: "v", count: 3000)
         for number in 0..<20 { _ = rig.ask(.put("k\(number)", value)) }

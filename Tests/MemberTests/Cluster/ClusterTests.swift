@@ -38,12 +38,12 @@ import TestSupport
         #expect(try cluster[0].content().compacted > 1)
     }
 
-    @Test("replication: a put on any member is answered there and is everywhere")
+    @Test("replication: a put on any member gets its response there and reaches all members")
     func replication() throws {
         let cluster = try cluster()
         for place in 0..<3 {
             guard case .response(let bytes)? = cluster.ask(place, .put("k\(place)", "v")) else {
-                Issue.record("member \(place) did not answer")
+                Issue.record("member \(place) did not respond")
                 return
             }
             let header = try RespondingMember(decoding: bytes)
@@ -67,7 +67,7 @@ import TestSupport
         let next = try #require(cluster.awaitLeader(not: leader))
         #expect(cluster.now - before < 100)
         guard case .response? = cluster.ask(next, .put("b", "2")) else {
-            Issue.record("the new leader did not answer")
+            Issue.record("the new leader did not respond")
             return
         }
         try cluster.start(leader, initialMembers: 3)
@@ -78,9 +78,9 @@ import TestSupport
         try expectEqual(cluster)
     }
 
-    // Without this, a question to a leader that is gone stays out for half a second, and everybody's reads wait behind
+    // Without this, a request to a dead leader stays pending for half a second, and everybody's reads wait behind
     // it.
-    @Test("failover: reads of which the dead leader was asked go on as soon as another one leads")
+    @Test("failover: reads pending at a dead leader resume as soon as another is elected")
     func readsGoOn() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
@@ -97,8 +97,8 @@ import TestSupport
     }
 
     // Without this, the leader is deposed for its silence, and what it has done comes to nothing.
-    @Test("failover: none while one request changes many keys, for the others hear of its leader")
-    func signsOfLife() throws {
+    @Test("failover: heartbeats prevent an election while one request changes many keys")
+    func sendsHeartbeats() throws {
         let cluster = try cluster()
         let place = try #require(cluster.leader)
         let leader = cluster[place]
@@ -161,7 +161,7 @@ import TestSupport
         #expect(leader.replica.saver.saves.newestRequestedAt == end)
     }
 
-    @Test("failover: requests that wait for a leader are carried out by the next one")
+    @Test("failover: requests that wait for a leader are executed by the next one")
     func waitingRequests() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
@@ -207,13 +207,13 @@ import TestSupport
         let next = try #require(cluster.awaitLeader(not: leader))
         #expect(cluster[leader].output.outcome(of: ticket) == nil)
         guard case .response? = cluster.ask(next, .put("kept", "1")) else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
         cluster.isolate(leader, false)
         cluster.run(milliseconds: 1000)
         guard case .response? = cluster[leader].output.outcome(of: ticket) else {
-            Issue.record("no answer")
+            Issue.record("no response")
             return
         }
         for place in 0..<3 {
@@ -256,16 +256,16 @@ import TestSupport
         }
         // Then the third request waits for that moment, and no longer
         #expect(leader.replica.pipeline.count == 2)
-        let patience = ReplicaLimits.extraBatchDelayMilliseconds
-        #expect(leader.replica.nextWake == Tick(milliseconds: leader.now + patience))
-        leader.turn(after: patience - 1)
+        let batchDelay = ReplicaLimits.extraBatchDelayMilliseconds
+        #expect(leader.replica.nextWake == Tick(milliseconds: leader.now + batchDelay))
+        leader.turn(after: batchDelay - 1)
         #expect(leader.replica.pipeline.count == 2)
         leader.turn(after: 1)
         #expect(leader.replica.pipeline.count == 3)
-        // And at the bound for an answer
+        // And at the bound for a response
         for number in 0..<ReplicaLimits.batchesInFlightHighLatencyMax {
             leader.send(.put("k", "\(number)"))
-            leader.turn(after: patience)
+            leader.turn(after: batchDelay)
         }
         #expect(leader.replica.pipeline.count == ReplicaLimits.batchesInFlightHighLatencyMax)
         #expect(leader.replica.backlog.count == 3)
@@ -273,7 +273,7 @@ import TestSupport
         #expect(wake > Tick(milliseconds: leader.now))
     }
 
-    @Test("saves: a leader's own has to wake it once a follower has answered, and no sooner")
+    @Test("saves: a leader's own save wakes it only after a follower has acknowledged")
     func awaitedSaves() throws {
         // Given a leader that has begun a batch, whose disk is slow
         let cluster = try cluster()
@@ -300,7 +300,7 @@ import TestSupport
     // Without this, followers show none, and the leader shows batches, however many requests are in them.
     @Test("requests that wait for their commit are counted by the member that was asked, and once")
     func pendingProposals() throws {
-        // Given a leader that nobody hears
+        // Given a leader whose messages reach no peer
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
         let followers = [(leader + 1) % 3, (leader + 2) % 3]
@@ -311,7 +311,7 @@ import TestSupport
         for number in 0..<2 { cluster[leader].send(.put("l\(number)", "v")) }
         for number in 0..<3 { cluster[followers[0]].send(.put("f\(number)", "v")) }
         cluster.settle()
-        // Then each shows its own, until they are answered
+        // Then each shows its own, until they complete
         func pending() -> [Int] {
             [leader, followers[0], followers[1]].map { cluster[$0].status.pendingProposals }
         }
@@ -360,7 +360,7 @@ import TestSupport
         cluster[leader].send(.compact(CompactionRequest(revision: revision + 2)))
         cluster[leader].turn(after: 20)
         cluster.run(milliseconds: 200)
-        // Then the follower tells of both
+        // Then the follower reports both
         #expect(try cluster[leader].content().compacted == revision + 2)
         var revisions: [Int64] = []
         for case (_, .events(let batch)) in follower.output.messages {
@@ -369,7 +369,7 @@ import TestSupport
         #expect(revisions == Array(2...revision + 2))
     }
 
-    @Test("M9: leadership moves to the member asked for, and nobody's write fails")
+    @Test("M9: leadership moves to the requested member, and no write fails")
     func moveLeader() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
@@ -393,8 +393,8 @@ import TestSupport
                 == .failure(EtcdError.badLeaderTransferee.status))
     }
 
-    // Without this, the second of two who ask for the same is told that the member is a bad one.
-    @Test("M9: who asks while leadership moves hears at its end whether the member leads")
+    // Without this, the second of two identical requests fails with a bad transferee error.
+    @Test("M9: a request during a leadership transfer gets its result when the transfer ends")
     func movesTogether() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
@@ -410,7 +410,7 @@ import TestSupport
         #expect(outcomes[2] == .failure(EtcdError.leaderTransferTimeout.status))
     }
 
-    @Test("M9: a voter that is down is no bad transferee: it does not take over in time")
+    @Test("M9: a transfer to a voter that is down times out; it is not a bad transferee")
     func moveToDeadMember() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
@@ -428,7 +428,7 @@ import TestSupport
         let cluster = try cluster()
         for number in 0..<10 {
             guard case .response? = cluster.ask(number % 3, .put("k\(number)", "v")) else {
-                Issue.record("no answer")
+                Issue.record("no response")
                 return
             }
         }

@@ -19,7 +19,7 @@ import Testing
             }, declared: DeclaredMembers(count: declared, pods: pods))
     }
 
-    @Test("shape: the last names leave, as people count, and nobody without a number")
+    @Test("membership: the last names in natural order leave, and none without a desired count")
     func beyond() {
         let names = ["n-10", "n-2", "n-0", "n-1", "n-9"]
         #expect(shape(names, declared: 3).surplus.map(\.name) == ["n-10", "n-9"])
@@ -38,7 +38,7 @@ import Testing
         }
     }
 
-    @Test("shape: a pod that is not to run is beyond, however few members there are")
+    @Test("membership: a pod outside the ordinal range is surplus, however few members there are")
     func stoppedPods() {
         let gap = shape(["n-0", "n-2"], learners: ["n-4"], declared: 2, pods: 0..<2)
         #expect(gap.surplus.map(\.name) == ["n-4", "n-2"])
@@ -53,7 +53,7 @@ import Testing
         #expect(shape(["n-0", "n-1", ""], declared: 2, pods: 0..<2).surplus.map(\.name) == [""])
     }
 
-    @Test("shape: who is down leaves first, a voter that runs once nobody is about to vote")
+    @Test("membership: down members leave first, a running voter once no promotion is pending")
     func leaving() {
         func next(_ shape: DesiredMembership, down: [MemberID] = [], heard: [MemberID] = [])
             -> String?
@@ -77,7 +77,7 @@ import Testing
         #expect(next(shape(["n-0", "n-1"], declared: 2)) == nil)
     }
 
-    @Test("shape: a newcomer is beyond by its own name")
+    @Test("membership: a joining member is surplus according to its own name")
     func newcomers() {
         let three = shape(["n-0", "n-1", "n-4"], declared: 3)
         #expect(!three.isSurplus(joining: "n-2"))
@@ -87,7 +87,7 @@ import Testing
         #expect(shape(["n-0", "n-1", "n-2"], declared: 3).isSurplus(joining: "n-2"))
     }
 
-    @Test("shape: the pods of a StatefulSet are told from members of others")
+    @Test("membership: the pods of a StatefulSet are distinguished from other members")
     func statefulSets() {
         #expect(shape(["etcd-0", "etcd-12", ""]).matches(statefulSet: "etcd"))
         for name in ["etcd", "etcd-a", "etcd-a-0", "x-0", "etcd0"] {
@@ -95,16 +95,16 @@ import Testing
         }
     }
 
-    @Test("shape: voters stay odd in number, and a learner votes as soon as that keeps it so")
+    @Test("membership: a learner is promoted as soon as that keeps the number of voters odd")
     func promotion() {
         #expect(shape(["a", "b", "c"], learners: ["d"]).nextToPromote(among: [4]) == nil)
         #expect(shape(["a", "b", "c"], learners: ["d", "e"]).nextToPromote(among: [4, 5]) == 4)
         #expect(shape(["a", "b", "c", "d"], learners: ["e"]).nextToPromote(among: [5]) == 5)
         #expect(shape(["a", "b"], learners: ["d"]).nextToPromote(among: [3]) == 3)
         #expect(shape(["a"], learners: ["b"]).nextToPromote(among: [2]) == nil)
-        // A voter that has to leave needs somebody to hand over to.
+        // A voter that has to leave needs a successor.
         #expect(shape(["b"], learners: ["a"], declared: 1).nextToPromote(among: [2]) == 2)
-        // Nobody votes who is about to leave.
+        // A member that is about to leave is not promoted.
         #expect(
             shape(["a", "b", "c"], learners: ["d", "e"], declared: 3).nextToPromote(among: [4, 5])
                 == nil)

@@ -31,15 +31,15 @@ import Testing
                 body: .voteRequest(last: node.last, isTransfer: true)))
     }
 
-    @Test("lease: a keep-alive that the former leader answers after the vote goes to the next one")
-    func answeredAfterVote() throws {
+    @Test("lease: a keep-alive that the former leader serves after the vote goes to the next one")
+    func responseAfterVote() throws {
         let (cluster, leader) = try cluster()
         let place = (leader + 1) % 3
         let follower = cluster[place]
         let ticket = follower.send(Self.renewal)
         let late = try cluster.holdResponses(of: leader, to: place)
         #expect(late.count == 1)
-        // When the answer comes before the next leader is heard
+        // When the response comes before the next leader is heard
         vote(follower, for: (leader + 2) % 3)
         late.forEach(follower.replica.receivedResponse)
         #expect(follower.output.outcome(of: ticket) == nil)
@@ -50,7 +50,7 @@ import Testing
         }
     }
 
-    @Test("lease: a leader that steps down sends back the keep-alives that it has yet to answer")
+    @Test("lease: a leader that steps down sends back its pending keep-alives")
     func sentBack() throws {
         let (cluster, leader) = try cluster()
         let rig = cluster[leader]

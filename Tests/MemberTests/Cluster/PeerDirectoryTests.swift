@@ -1,4 +1,4 @@
-// PeerDirectoryTests.swift: who may connect, and what a newcomer is told.
+// PeerDirectoryTests.swift: who may connect, and what a joining member learns.
 // Belongs here: Cluster/PeerDirectory.swift alone. Never here: connections.
 // Source: Rules.md K5, K10.
 
@@ -21,7 +21,7 @@ import Testing
     }
 
     @Test("K10: only an initial member without data reports that it has none")
-    func beforeFounding() throws {
+    func beforeBootstrap() throws {
         let initialMember = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: true, status: SharedStatus())
         let response = try #require(
@@ -55,7 +55,7 @@ import Testing
             initialMember.respond(to: BootstrapRequest(), by: Self.identity)?.isUndecided == false)
     }
 
-    /// What a founder without data makes of a member's word, as it comes over the wire.
+    /// What an initial member without data concludes from a peer's encoded response.
     private static func word(
         of directory: PeerDirectory, to id: UInt64
     ) throws -> BootstrapVerdict {
@@ -66,7 +66,7 @@ import Testing
             to: Identity(clusterID: 0xc1, memberID: id))
     }
 
-    /// Whether a founder without data is taken for one whose disk was lost.
+    /// Whether an initial member without data is taken for one whose disk was lost.
     private static func isRefused(_ id: UInt64, by directory: PeerDirectory) throws -> Bool {
         switch try word(of: directory, to: id) {
         case .agrees, .running: return false
@@ -81,8 +81,8 @@ import Testing
         }
     }
 
-    /// Without this, one that was cut off before a founder published anything confirms that founder once its disk is
-    /// lost: the two have a quorum, and what that one has committed with the third is gone.
+    /// Without this, one that was cut off before an initial member published anything confirms that initial member once
+    /// its disk is lost: the two have a quorum, and what that one has committed with the third is gone.
     @Test("K10: once a cluster exists, only its leader confirms an empty initial member")
     func tableOfThePast() throws {
         let status = SharedStatus()
@@ -102,7 +102,7 @@ import Testing
                 && !BootstrapVerdict.allowsVoting([.running, .running]))
         // Nor do two that both lost their disks confirm each other beside one that has its data.
         #expect(!BootstrapVerdict.allowsVoting([.running, .agrees]))
-        // Who comes late to a cluster that serves needs nobody else.
+        // A member that starts late in a serving cluster needs no further confirmation.
         #expect(BootstrapVerdict.allowsVoting([.admits, .none]))
         #expect(BootstrapVerdict.allowsVoting([.running, .admits, .none, .none]))
     }
@@ -131,7 +131,7 @@ import Testing
             let directory = PeerDirectory(
                 rows, ownID: 1, isBootstrapping: true, status: SharedStatus())
             directory.noteParticipation(from: Self.message(from: 2, body))
-            #expect(try Self.isRefused(2, by: directory) == takesPart, "founding: \(body)")
+            #expect(try Self.isRefused(2, by: directory) == takesPart, "bootstrap: \(body)")
             #expect(try !Self.isRefused(3, by: directory))
             directory.set(rows, removed: [])
             #expect(try Self.isRefused(2, by: directory) == takesPart, "known: \(body)")
@@ -150,7 +150,7 @@ import Testing
         }
         #expect(try Self.isRefused(2, by: directory))
         #expect(directory.respond(to: BootstrapRequest(memberID: 3), by: Self.identity) == nil)
-        // Once all initial members have published their URLs the table tells, and nothing is noted any more.
+        // Once all initial members have published their URLs the table is authoritative, and nothing is noted any more.
         let published = [1, 2, 3].map { (id: UInt64) -> MemberRow in
             var row = Self.row(id)
             row.clientURLs = ["http://127.0.0.1:\(12380 + id)"]
@@ -163,15 +163,15 @@ import Testing
         #expect(try Self.isRefused(3, by: directory))
     }
 
-    @Test("K5, K10: a newcomer is told the members, and whether its id was removed")
+    @Test("K5, K10: a joining member learns the members, and whether its id was removed")
     func responses() throws {
         let directory = PeerDirectory(
             [Self.row(1)], ownID: 1, isBootstrapping: true, status: SharedStatus())
         directory.set([Self.row(1), Self.row(3)], removed: [2])
-        let told = try #require(
+        let received = try #require(
             directory.respond(to: BootstrapRequest(memberID: 3), by: Self.identity))
-        #expect(told.members.map(\.id) == [1, 3])
-        #expect(told.clusterID == 0xc1 && told.responderID == 1 && !told.isRemoved)
+        #expect(received.members.map(\.id) == [1, 3])
+        #expect(received.clusterID == 0xc1 && received.responderID == 1 && !received.isRemoved)
         let gone = directory.respond(to: BootstrapRequest(memberID: 2), by: Self.identity)
         #expect(gone?.isRemoved == true)
         #expect(directory.members.map(\.id) == [1, 3])
@@ -179,7 +179,7 @@ import Testing
 
     // Without this, one that was away tells a member without data that it has never started, though it has voted: it
     // does so once more.
-    @Test("K10: whoever does not lead says that its list may be of the past")
+    @Test("K10: a member that is not the leader marks its member list as possibly stale")
     func oldList() throws {
         let status = SharedStatus()
         let directory = PeerDirectory(
@@ -220,11 +220,11 @@ import Testing
         #expect(directory.admits(Self.hello(3, channel: .forward)) != .accept)
         #expect(directory.admits(Self.hello(3, channel: .snapshot)) != .accept)
         #expect(directory.admits(Self.hello(3)) == .accept)
-        // A leader of an older release has no number to tell. It was refused, and a member that was upgraded while that
-        // one joined heard of no leader.
+        // A leader of an older release has no number to report. It was refused, and a member that was upgraded while
+        // that one joined heard of no leader.
         #expect(directory.admits(Self.hello(3, incarnation: 0, channel: .forward)) != .accept)
         #expect(directory.admits(Self.hello(3, incarnation: 0)) == .accept)
-        // Whoever has a certificate, but not the cluster's data, is nobody.
+        // A peer with a certificate but without the cluster's data is not a member.
         status.incarnation = 0xF1
         #expect(directory.admits(Self.hello(3, incarnation: 0xF2)) != .accept)
         status.note(last: EntryID(term: Term(2), index: LogIndex(9)))
@@ -244,8 +244,8 @@ import Testing
         #expect(!directory.isProvisionalPeer(3) && directory.peersToDial.map(\.id) == [1, 3])
     }
 
-    /// If a member is down while another moves, it finds nobody at the old address, and without this it does not answer
-    /// the new one.
+    /// If a member is down while another moves, it finds nobody at the old address, and without this it does not
+    /// respond to the new one.
     @Test("K5: one that leads from another address than the one known is reached there, too")
     func moved() {
         let status = SharedStatus()
@@ -279,7 +279,7 @@ import Testing
         #expect(urls(2) == row.peerURLs && !directory.isProvisionalPeer(2))
     }
 
-    @Test("K7: a member is elsewhere at a URL where it is not looked for, unless it was removed")
+    @Test("K7: a member at an unlisted URL counts as moved, unless it was removed")
     func elsewhere() {
         let directory = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: false, status: SharedStatus())
@@ -295,9 +295,9 @@ import Testing
     }
 
     // Of scenario members, seed 4005517: the tables of a member that repeats the log from its beginning lack one that
-    // was added later and leads. Without this, the member refuses it for ever.
+    // was added later and leads. Without this, the member refuses it forever.
     @Test(
-        "K5, K10: one that joins admits whom it was told of while its tables are older than itself"
+        "K5, K10: a joining member admits the peers it learned of until its tables catch up"
     )
     func joining() {
         let status = SharedStatus()
@@ -312,7 +312,7 @@ import Testing
         #expect(directory.peersToDial.map(\.id) == [1, 2, 3, 4, 5])
         #expect(directory.members.map(\.id) == [1, 2, 3])
         #expect(directory.respond(to: BootstrapRequest(), by: Self.identity) == nil)
-        // One that was removed before this member joined is let go, whoever told of it.
+        // One that was removed before this member joined is dropped, even if a peer listed it.
         directory.set([1, 3].map(Self.row), removed: [2])
         #expect(directory.admits(Self.hello(2)) != .accept)
         #expect(directory.admits(Self.hello(4)) == .accept)
@@ -323,7 +323,7 @@ import Testing
         #expect(directory.respond(to: BootstrapRequest(), by: Self.identity)?.members.count == 2)
     }
 
-    @Test("K5: a removed id is told so by all that share its beginning, and nobody else is")
+    @Test("K5: only a removed id is notified of removal, by any member of its incarnation")
     func removal() {
         let status = SharedStatus()
         let directory = PeerDirectory(
@@ -335,14 +335,14 @@ import Testing
         #expect(directory.removalRefusal(of: Self.hello(7, incarnation: 0xF2)) == nil)
         #expect(directory.removalRefusal(of: Self.hello(7, channel: .bootstrap)) == nil)
         #expect(directory.removalRefusal(of: Self.hello(2)) == nil)
-        // Nor is one that is not known taken for a new member by this question.
+        // Nor does this probe make an unknown peer count as a new member.
         #expect(
             directory.removalRefusal(of: Self.hello(3)) == nil && !directory.isProvisionalPeer(3))
     }
 
-    // If the leader has gone on writing while the other was down, it never answers the other again without this, and
-    // has no quorum to correct the URL.
-    @Test("K7: of two that vote the other is answered at its own URL, however short its log")
+    // If the leader has gone on writing while the other was down, it never responds to the other again without this,
+    // and has no quorum to correct the URL.
+    @Test("K7: with two voters, the peer is reached at its own URL, however short its log")
     func wrongURL() {
         let status = SharedStatus()
         let directory = PeerDirectory(

@@ -206,17 +206,17 @@ import Testing
             seed: 1, now: Tick(milliseconds: 0))
     }
 
-    /// Whether a member with etcd's log joins the cluster of one that has migrated, asking it or told by it.
+    /// Whether a member with etcd's log joins the cluster of one that has migrated, whichever side probes.
     private func joins(_ log: EtcdLogOutline, _ migrated: MigrationState) throws -> [Bool] {
         let now = Tick(milliseconds: 0)
         var old = Self.vote(1, try #require(MigrationState(text: migrated.text)))
         var asking = Self.vote(2, MigrationState(log))
-        var told = asking
+        var responder = asking
         let (asked, said) = (asking.nextRequest(at: now), old.nextRequest(at: now))
         let request = try #require(asked)
         asking.receive(old.respond(to: request, at: now), to: request, at: now)
-        _ = told.respond(to: try #require(said), at: now)
-        return [asking.isComplete, told.isComplete]
+        _ = responder.respond(to: try #require(said), at: now)
+        return [asking.isComplete, responder.isComplete]
     }
 
     @Test("a restored database is related only to the same restore")
@@ -233,7 +233,7 @@ import Testing
         }
     }
 
-    @Test("a short log is told apart from a long one of another cluster with the same terms")
+    @Test("a short log is distinguished from a long one of another cluster with the same terms")
     func shortAndLongLogs() {
         var short = EtcdLogOutline()
         for index in UInt64(1)...100 { short.append(index: index, term: 2, checksum: 0) }

@@ -1,6 +1,6 @@
 // RaftMessageCodecTests.swift: members send the consensus core's messages as the library's own encoding has them.
 // Belongs here: that both agree. Elsewhere: hostile numbers and earlier releases (ClusterFaultTests.swift), the
-// library's encoding by itself (MessageBytesTests.swift).
+// library's encoding in isolation (MessageBytesTests.swift).
 
 import Raft
 import Testing

@@ -1,5 +1,5 @@
 // ReconfigurationRulesTests.swift: the counts behind --strict-reconfig-check.
-// Belongs here: tables of voters, started and connected. Never here: rows and answers
+// Belongs here: tables of voters, started and connected. Never here: rows and responses
 // (ExecutorClusterTests).
 // Source: Rules.md K3-K6, the rule of 3.5.30 for connections.
 
@@ -57,7 +57,7 @@ import Testing
             outcome { () throws(EtcdError) in try cut.checkAdding(isLearner: true) } == .unhealthy)
     }
 
-    @Test("joining: one that comes by itself needs the present voters' quorum, and none beyond it")
+    @Test("joining: an automatic join needs only a quorum of the current voters")
     func joining() {
         for (voters, connected, expected) in [
             (1, 1, nil), (2, 1, .unhealthy), (3, 2, nil), (3, 1, .unhealthy), (4, 3, nil),
@@ -96,7 +96,7 @@ import Testing
                 == .notEnoughStartedMembers)
     }
 
-    @Test("K3: nobody is removed while the voters that are left can't be heard either")
+    @Test("K3: no member is removed while the remaining voters are unreachable too")
     func removingWithoutQuorum() {
         // Two of three are away: the connection of one may have broken only now.
         let three = rules(voters: 3, started: 3, connected: 1)
@@ -122,7 +122,7 @@ import Testing
         }
     }
 
-    @Test("K3: a member nobody spoke of counts as not connected")
+    @Test("K3: a member with no reported status counts as not connected")
     func missingPeer() {
         var view = ClusterView(peers: [.init(id: 2, contact: .recent, match: 5)], lastIndex: 5)
         #expect(view.contact(with: 2) == .recent)

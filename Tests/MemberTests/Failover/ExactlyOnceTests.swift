@@ -148,7 +148,7 @@ import TestSupport
         #expect(hasResponse(ticket, on: asked) && executions(on: asked) == 1)
     }
 
-    @Test("a deposed leader's own keep-alive and put are answered by the next leader")
+    @Test("a deposed leader's own keep-alive and put are served by the next leader")
     func deposedLeader() throws {
         _ = cluster.ask(leader, .leaseGrant(.with { ($0.id, $0.ttl) = (7, 60) }))
         cluster.isolate(leader)

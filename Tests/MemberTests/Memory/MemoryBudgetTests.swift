@@ -35,7 +35,7 @@ import Testing
                 ("checkpoints come first", budget.checkpointBytes(databaseBytes: size) < throttle),
                 ("throttling precedes canceling", throttle <= budget.pinnedBytes),
                 ("there is a cache", budget.cacheBytes(databaseBytes: size) >= 1 << 20),
-                ("the page table leaves room for connections", overflow < clients / 100 * 45),
+                ("the page table leaves space for connections", overflow < clients / 100 * 45),
             ]
         }
         return rules.filter { !$0.1 }.map { "\(budget.limitBytes >> 20) MiB: \($0.0)" }

@@ -1,4 +1,4 @@
-// BatchPipelineTests.swift: answers come out with the commit of their batch, and not before.
+// BatchPipelineTests.swift: responses come out with the commit of their batch, and not before.
 // Belongs here: the rule alone. Never here: batches of a replica (ReplicaBatchTests.swift).
 // Source: Architecture.md, "Invariants", 3.
 
@@ -28,7 +28,7 @@ import Testing
         responses.map(\.origin)
     }
 
-    @Test("answers: they leave with the commit of their batch, the oldest first")
+    @Test("responses: they are released when their batch commits, the oldest first")
     func order() {
         var batches = BatchPipeline()
         for index in [3, 4, 6] as [LogIndex] { batches.add(Self.batch(index)) }
@@ -39,7 +39,7 @@ import Testing
         #expect(batches.indexes == 6...6 && batches.byteCount == 10)
     }
 
-    @Test("answers: one that rests on an entry leaves with the first batch that reaches it")
+    @Test("responses: one that depends on an entry is released by the first batch to reach it")
     func held() {
         var batches = BatchPipeline()
         batches.add(Self.batch(3))

@@ -7,7 +7,7 @@ import Testing
 @testable import Member
 
 @Suite struct ClientGateTests {
-    /// What a look came to, in a word.
+    /// The result of checking the gate, as a short string.
     private static func look(_ gate: inout ClientGate, at time: UInt64) -> String {
         switch gate.check(now: Tick(milliseconds: time)) {
         case .open: "open"
@@ -16,7 +16,8 @@ import Testing
         }
     }
 
-    @Test("start: clients come once all is there; without a quorum after a while, if anything is")
+    @Test(
+        "start: clients are admitted when ready; without a quorum after a delay, if there is data")
     func gate() {
         var gate = ClientGate()
         gate.record(.known)

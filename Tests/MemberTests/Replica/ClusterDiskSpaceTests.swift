@@ -16,7 +16,7 @@ import Testing
         ClusterDiskSpace(of: members[0], DiskSpaceMonitor(disk: FaultyDisk(), directory: "d"))
     }
 
-    @Test("disk: a quorum needs voters that have space; who is away counts once one has none")
+    @Test("disk: a quorum needs voters with space; absent voters count once a disk is full")
     func quorum() {
         var diskSpace = Self.diskSpace()
         func canCommit(away: Int? = nil) -> Bool {
@@ -34,7 +34,7 @@ import Testing
         #expect(canCommit(away: 2))
     }
 
-    @Test("disk: what was decided is news once")
+    @Test("disk: each decision is reported once")
     func decide() {
         var diskSpace = Self.diskSpace()
         let isNews = [0, 2, 2].map { fullCount in
@@ -47,14 +47,14 @@ import Testing
     private static let entry = Entry(
         id: EntryID(term: Term(1), index: LogIndex(9)), kind: .normal, payload: [1, 2, 3])
 
-    @Test("following: it lacks entries that there was no room for, until there is")
+    @Test("following: entries refused for lack of space count as missing until space is free")
     func refused() {
         var following = FollowerState()
         #expect(following.bytesNeeded(for: [], commit: LogIndex(9)) == 0)
         #expect(!following.lacksEntries(applied: 7))
         let bytes = following.bytesNeeded(for: [Self.entry], commit: LogIndex(9))
         #expect(bytes == Self.entry.byteCount && following.lacksEntries(applied: 7))
-        // The next question is about what was refused
+        // The next probe is about what was refused
         #expect(following.bytesNeeded(for: [], commit: LogIndex(9)) == bytes)
         // It has all that is committed
         #expect(!following.lacksEntries(applied: 9))
@@ -62,7 +62,7 @@ import Testing
         #expect(!following.lacksEntries(applied: 7))
     }
 
-    @Test("following: to fetch a snapshot is to get on, unless the disk is full")
+    @Test("following: fetching a snapshot counts as progress, unless the disk is full")
     func snapshot() {
         var following = FollowerState()
         following.noteSnapshotOffer(reaching: LogIndex(9), isDiskFull: false)
@@ -71,7 +71,7 @@ import Testing
         #expect(following.lacksEntries(applied: 1))
     }
 
-    @Test("standstill: it lasts from when the member was last somewhere else")
+    @Test("stall: it is measured from the member's last progress")
     func stallDetector() {
         var stallDetector = StallDetector()
         func lasts(at time: UInt64, applied: LogIndex, isStalled: Bool = true) -> Bool {
@@ -81,7 +81,7 @@ import Testing
         }
         #expect(
             !lasts(at: 0, applied: 7) && !lasts(at: 99, applied: 7) && lasts(at: 100, applied: 7))
-        // It has got on
+        // It has made progress
         #expect(!lasts(at: 100, applied: 8) && lasts(at: 200, applied: 8))
         // Nothing keeps it
         #expect(!lasts(at: 200, applied: 8, isStalled: false) && !lasts(at: 299, applied: 8))

@@ -21,18 +21,18 @@ struct CoalescerTests {
         #expect(!gather.delays(begun: ReplicaLimits.coalescingMin - 1, now: tick(10)))
     }
 
-    @Test("many are waited for until three quarters are there, or the time is over")
+    @Test("a large group waits until three quarters have arrived, or until the timeout")
     func many() {
         var gather = Coalescer()
         gather.sent(begun: 20)
-        #expect(!gather.delays(begun: 21, now: tick(10)), "nothing was answered yet")
+        #expect(!gather.delays(begun: 21, now: tick(10)), "nothing was served yet")
         gather.responseReceived(begun: 20, now: tick(10))
         #expect(gather.delays(begun: 34, now: tick(10)))
         #expect(!gather.delays(begun: 35, now: tick(10)))
         #expect(!gather.delays(begun: 21, now: tick(10 + ReplicaLimits.coalescingMilliseconds)))
     }
 
-    @Test("whoever came while a group was under way counts as well, so that groups grow together")
+    @Test("requests that arrive while a group is in flight count too, so that groups merge")
     func growing() {
         var gather = Coalescer()
         gather.sent(begun: 10)
@@ -71,9 +71,10 @@ struct CoalescerTests {
         #expect(reads.release(applied: 3).count == 1)
     }
 
-    /// The batch's acknowledgements may be older than the question: that it is committed proves nothing.
-    @Test("L12: an answer that rests on a batch in flight needs a round of its own and that batch")
-    func restingAnswer() throws {
+    /// The batch's acknowledgements may be older than the request: that it is committed proves nothing.
+    @Test(
+        "L12: a response that depends on a batch in flight needs a round of its own and that batch")
+    func dependentResponse() throws {
         var reads = ReadRequests(seed: 1)
         let response = ProposedBatch.Response(to: .nobody, .message([]))
         reads.add(.response(response, after: 9))
@@ -83,11 +84,11 @@ struct CoalescerTests {
         let context = try #require(asked)
         #expect(reads.release(applied: 9).isEmpty)
         reads.resolve(context, index: 3, begun: 1, now: tick(6))
-        #expect(reads.release(applied: 8).count == 1, "the read, which rests on no batch")
+        #expect(reads.release(applied: 8).count == 1, "the read, which depends on no batch")
         #expect(reads.release(applied: 9).count == 1)
     }
 
-    @Test("a round that waits goes when its time is over, however few are there")
+    @Test("a delayed round starts at its timeout, however few readers have arrived")
     func late() throws {
         var reads = ReadRequests(seed: 1)
         reads.add(.reader(.replica))
@@ -98,17 +99,17 @@ struct CoalescerTests {
         #expect(reads.beginRound(begun: 9, now: reads.coalescer.until) != nil)
     }
 
-    // The answer may only be slow: who gives up each question too soon never has one.
-    @Test("a question is given up after twice as long each time, until one has an answer")
-    func patience() throws {
+    // The response may just be slow: if every request times out too soon, none ever succeeds.
+    @Test("the read index timeout doubles with each retry, until a response arrives")
+    func retryTimeout() throws {
         var reads = ReadRequests(seed: 1)
         reads.add(.reader(.replica))
         let first = ReplicaLimits.readRetryMilliseconds
         var now: UInt64 = 0
         for number in 0..<5 {
-            let patience = min(first << number, ReplicaLimits.readRetryMillisecondsMax)
+            let retryTimeout = min(first << number, ReplicaLimits.readRetryMillisecondsMax)
             #expect(reads.beginRound(begun: 1, now: tick(now)) != nil)
-            now += patience
+            now += retryTimeout
             #expect(reads.nextRetry == tick(now))
             reads.expireRounds(now: tick(now - 1))
             #expect(reads.waitingCount == 0)
@@ -122,7 +123,7 @@ struct CoalescerTests {
         #expect(reads.nextRetry == tick(now + first))
     }
 
-    @Test("reads of one turn share a question, and those of the next have their own")
+    @Test("reads of one turn share a read index request, and those of the next have their own")
     func batcher() throws {
         var batcher = ReadBatcher(loop: 3)
         func read() -> ReadBatcher.Read {
@@ -136,11 +137,11 @@ struct CoalescerTests {
         #expect(batcher.count == 3)
         #expect(batcher.take(second).count == 1)
         #expect(batcher.take(first).count == 2)
-        #expect(batcher.take(first).isEmpty, "an answer counts once")
+        #expect(batcher.take(first).isEmpty, "a response counts once")
         #expect(batcher.count == 0)
     }
 
-    @Test("an overdue read is given up, and a late answer to its question finds nobody")
+    @Test("an overdue read times out, and a late response matches no read")
     func overdue() throws {
         var batcher = ReadBatcher(loop: 3)
         let asked = batcher.add(
@@ -155,7 +156,7 @@ struct CoalescerTests {
                 ReadBatcher.Read(call: FakeCall(), run: {}, deadline: tick(200)), turn: 1) != nil)
     }
 
-    @Test("without answers a loop asks some questions only, and later reads share the next one")
+    @Test("a loop limits its pending read index requests, and later reads share the next one")
     func bound() throws {
         var batcher = ReadBatcher(loop: 3)
         var asked: [CallTicket] = []
@@ -165,7 +166,7 @@ struct CoalescerTests {
             if let ticket = batcher.add(read, turn: UInt64(turn)) { asked.append(ticket) }
         }
         #expect(asked.count == ReadBatcher.requestsMax)
-        // That nobody waits for a question any more does not make room for another: the replica still has it.
+        // A request without waiters does not free its slot: the replica still has it.
         #expect(batcher.takeExpired(now: tick(100)).count == 100)
         #expect(batcher.next(turn: 201) == nil)
         #expect(batcher.take(asked[0]).isEmpty)
@@ -176,8 +177,8 @@ struct CoalescerTests {
         #expect(batcher.count == 0)
     }
 
-    @Test("reads that were to share the next question and have all gone are not asked for")
-    func nobodyLeft() throws {
+    @Test("no read index is requested once all the reads waiting for it are gone")
+    func noReadsLeft() throws {
         var batcher = ReadBatcher(loop: 3)
         var asked: [CallTicket] = []
         for turn in 1...100 {

@@ -1,5 +1,5 @@
-// ForwardTableTests.swift: how much may wait for the leader's answers.
-// Belongs here: the table by itself, in bytes. Never here: members that forward (ClusterTests, ClusterFaultTests).
+// ForwardTableTests.swift: how much may wait for the leader's responses.
+// Belongs here: the table in isolation, in bytes. Never here: members that forward (ClusterTests, ClusterFaultTests).
 
 import Raft
 import Testing
@@ -31,7 +31,7 @@ import Testing
     }
 
     // On a slow way what keeps leases alive stands behind all that was sent before.
-    @Test("forwarding: few bytes wait for the leader, each answer makes room, what is vital passes")
+    @Test("forwarding: pending bytes are bounded, responses free them, and high priority passes")
     func bound() {
         var table = ForwardTable(seed: 1)
         let sequences = Self.fill(&table, leader: 1)
@@ -75,7 +75,7 @@ import Testing
         "forwarding: what a client sent goes on as the same bytes, and so do fields of newer releases"
     )
     func sameBytes() throws {
-        // Given a put whose value comes before its key, with a field that nobody knows yet
+        // Given a put whose value comes before its key, with an unknown field
         let sent: [UInt8] = [0x12, 1, 0x76, 0x0a, 1, 0x6b, 0xf8, 0x7f, 5]
         let request = ReplicaRequest(
             origin: .replica, body: .put(try PutRequest(decoding: sent)), byteCount: sent.count,
@@ -92,8 +92,8 @@ import Testing
         #expect(put.key == "k" && put.value == "v" && received.byteCount == sent.count)
     }
 
-    @Test("forwarding: a former leader has some time to answer, then nobody waits for it")
-    func patience() {
+    @Test("forwarding: a former leader's responses are awaited only for a grace period")
+    func gracePeriod() {
         var table = ForwardTable(seed: 1)
         _ = table.add(Self.quarter, leader: 1)
         let responded = table.add(Self.quarter, leader: 1)
@@ -102,19 +102,19 @@ import Testing
         _ = table.add(Self.quarter, leader: 2)
         #expect(table.takeFailed(now: Tick(milliseconds: 299)).isEmpty)
         #expect(table.take(responded.sequence) != nil)
-        // Then only what the present leader took is waited for, and nobody is woken for the rest again
+        // Then only the current leader's requests are awaited, and the rest cause no further wake-up
         #expect(table.takeFailed(now: end).count == 1)
         #expect(table.count == 1 && table.nextDeadline == nil)
     }
 
-    @Test("forwarding: what a former leader never answered is not in the way of the next one's")
+    @Test("forwarding: requests pending at a former leader do not block those to the next")
     func formerLeader() {
         var table = ForwardTable(seed: 1)
         let former = Self.fill(&table, leader: 1)
         let next = Self.fill(&table, leader: 2)
         #expect(former.count == 4 && next.count == 4)
         table.setTarget(to: 1, windowBytes: Self.bytesMax)
-        #expect(!table.admits(Self.quarter), "it leads again, and has not answered yet")
+        #expect(!table.admits(Self.quarter), "it leads again, and has not responded yet")
         table.setTarget(to: 2, windowBytes: Self.bytesMax)
         #expect(table.takeAll(sentTo: 1).count == 4)
         #expect(!table.admits(Self.quarter), "those were not counted")
@@ -122,7 +122,7 @@ import Testing
 
     // Without this, nobody can write here until the connections of a leader that stalls count as lost, seconds after
     // the next one is there.
-    @Test("forwarding: what former leaders never answered is in the way once it is twice as many")
+    @Test("forwarding: requests pending at former leaders block new ones at twice the limit")
     func formerLeaders() {
         var table = ForwardTable(seed: 1)
         let small = Self.request(ReplicaLimits.requestOverheadBytes + 8)
@@ -134,7 +134,7 @@ import Testing
         #expect(counts == [countMax, countMax, 0])
     }
 
-    @Test("forwarding: once all was given up, nothing that follows is taken for answered")
+    @Test("forwarding: after all requests are abandoned, later ones do not count as completed")
     func givenUp() {
         var table = ForwardTable(seed: 1)
         let former = (0..<3).map { _ in table.add(Self.request(1000), leader: 1).sequence }

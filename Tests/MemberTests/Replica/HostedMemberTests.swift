@@ -55,7 +55,7 @@ import Testing
         #expect(host.turns == [.soon, second, .soon, second])
     }
 
-    @Test("checkpoints: whoever writes them is called once the log has what he waits for")
+    @Test("checkpoints: the checkpointer is woken once the log has the entries it waits for")
     func checkpoints() throws {
         let rig = try ReplicaRig.started()
         let host = NotingHost()

@@ -24,7 +24,7 @@ import Testing
         #expect(leadership.isolatedCount == 0)
     }
 
-    @Test("leadership: only so many changes of the members wait, the oldest first")
+    @Test("leadership: the queue of membership changes is bounded, and served oldest first")
     func postpone() {
         func removal(_ id: UInt64) -> ReplicaRequest {
             ReplicaRequest(
@@ -40,7 +40,7 @@ import Testing
         #expect(isPostponed(99))
     }
 
-    @Test("leadership: a reader holds it up from when it first did, until it does no more")
+    @Test("leadership: a stall caused by a reader is timed from its start until it clears")
     func heldUp() {
         var leadership = Leadership(termStart: .zero, since: Self.tick(0))
         leadership.note(isBlockedByReader: true, now: Self.tick(5))
@@ -63,7 +63,7 @@ import Testing
         #expect(rig.replica.leadership != nil && admission.follower == nil)
     }
 
-    @Test("handovers: who gave leadership back comes last, unless it is gone")
+    @Test("leadership transfers: a member that returned leadership comes last, unless it is gone")
     func turns() {
         var transfers = LeadershipTransfers()
         let members = (1...3).map { MemberID($0) }
@@ -73,7 +73,7 @@ import Testing
         #expect(members.map { transfers.rank(of: $0) } == [0, -1, -1])
     }
 
-    @Test("handovers: one at a time, whose end all hear that asked meanwhile")
+    @Test("leadership transfers: one runs at a time, and all waiting requests get its result")
     func callers() {
         var transfers = LeadershipTransfers()
         func isJoined() -> Bool { transfers.join((.joiner(2), 8)) }

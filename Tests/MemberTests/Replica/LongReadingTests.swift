@@ -1,5 +1,5 @@
 // LongReadingTests.swift: requests that write, but read for long before: the others hear of their leader meanwhile.
-// Belongs here: one executor with many keys. Never here: what changes take (ClusterTests), long answers
+// Belongs here: one executor with many keys. Never here: what changes take (ClusterTests), long responses
 // (ResponseSizeTests).
 
 import Storage
@@ -30,9 +30,9 @@ import Testing
         return rig
     }
 
-    // If signs of life go out for changes alone, a leader that compares for seconds is deposed.
-    @Test("signs of life: they go out before the first change, whatever is read")
-    func signsOfLife() throws {
+    // If heartbeats go out for changes alone, a leader that compares for seconds is deposed.
+    @Test("heartbeats: they go out before the first change, whatever is read")
+    func sendsHeartbeats() throws {
         let rig = try rig()
         let executor = rig.executor
         var signs = 0
@@ -67,8 +67,8 @@ import Testing
         #expect(signs > 0)
     }
 
-    // Without this, nobody hears of what SQLite passes over by itself.
-    @Test("signs of life: they go out while nothing but deleted keys is found")
+    // Without this, rows that SQLite skips internally trigger no heartbeat.
+    @Test("heartbeats: they go out while nothing but deleted keys is found")
     func deletedKeys() throws {
         let rig = try rig()
         try rig.connection.execute(
@@ -96,8 +96,8 @@ import Testing
         }
     }
 
-    // Without this, a leader that tells the keys of a lease is deposed, too.
-    @Test("signs of life: they go out while questions about leases are answered")
+    // Without this, a leader that lists the keys of a lease is deposed, too.
+    @Test("heartbeats: they go out while lease queries are served")
     func leaseQuestions() throws {
         let rig = try ReplicaRig.started()
         _ = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 1000, id: 5)))
@@ -127,7 +127,7 @@ import Testing
         #expect(signs > 0)
     }
 
-    @Test("signs of life: they go out while a new leader reads its leases")
+    @Test("heartbeats: they go out while a new leader reads its leases")
     func manyLeases() throws {
         let count = 2 * ReplicaLimits.changesPerBatchMax
         let rig = try ExecutorRig()
@@ -172,8 +172,8 @@ import Testing
         #expect(rig.executor.keys.reader.work < workMax + 500_000)
     }
 
-    // However short its answer: without this, a leader that sorts ten million keys is deposed.
-    @Test("list: one that is sorted or filtered does so likewise, and a count does not")
+    // However short its response: without this, a leader that sorts ten million keys is deposed.
+    @Test("list: a slow sorted or filtered one refuses its transaction, and a count does not")
     func refusedSorting() throws {
         let rig = try rig()
         let (view, workMax) = try nearlyDone(rig)

@@ -11,7 +11,7 @@ private final class FakeUsage: PageUsage {
     var retiredBytes = 0
     var dirtyBytes = 0
     var hasOldReader = false
-    /// What is let go of once somebody looks.
+    /// What the next check releases.
     var collectable = 0
 
     func collect() {
@@ -46,7 +46,7 @@ private final class FakeUsage: PageUsage {
         #expect(!memory.isBlockedByReader)
     }
 
-    @Test("memory: batches come the later the further checkpoints lag, but not for a reader's sake")
+    @Test("memory: batches are delayed as checkpoints lag, but not because of a reader")
     func pace() {
         let pause = ReplicaLimits.overlayPauseMilliseconds
         usage.overlayBytes = ReplicaLimits.overlayBytesMax

@@ -1,4 +1,4 @@
-// PendingSavesTests.swift: messages leave after the save that they wait for, and a slow disk is told from a busy one.
+// PendingSavesTests.swift: messages wait for their save, and a slow disk is distinguished from a busy one.
 // Belongs here: the rules alone. Never here: disks (ClusterDiskTests.swift).
 // Source: Architecture.md, "Invariants", 2.
 

@@ -15,7 +15,7 @@ import Testing
 
     private static func tick(_ milliseconds: UInt64) -> Tick { Tick(milliseconds: milliseconds) }
 
-    @Test("K9: a member writes itself down once, if the table can be read and has it otherwise")
+    @Test("K9: a member publishes itself once, if the table is readable and its entry differs")
     func publish() {
         var published = PublishedMembers(of: 1, publishing: Self.own)
         var old = Self.own
@@ -63,7 +63,7 @@ import Testing
         #expect(published.contact(with: 2, isResponsive: true, now: Self.tick(3 * steady)) == .none)
     }
 
-    @Test("K6: a learner is measured by what was agreed a while ago")
+    @Test("K6: a learner's progress is compared with an earlier commit index")
     func promotion() {
         var published = PublishedMembers(of: 1, publishing: Self.own)
         func mark(_ commit: UInt64, at time: UInt64) -> UInt64 {

@@ -34,7 +34,7 @@ import TestSupport
 
     private func node(_ place: Int) -> RaftNode { cluster[place].replica.node }
 
-    private func isAnswered(_ ticket: CallTicket, on place: Int) -> Bool {
+    private func hasResponse(_ ticket: CallTicket, on place: Int) -> Bool {
         if case .response = cluster[place].output.outcome(of: ticket) { true } else { false }
     }
 
@@ -43,7 +43,7 @@ import TestSupport
         let ticket = cluster[leader].send(.put("k", "w"))
         cluster.settle()
         let last = node(leader).last.index
-        #expect(isAnswered(ticket, on: leader) && node(fast).durable == last)
+        #expect(hasResponse(ticket, on: leader) && node(fast).durable == last)
         #expect(node(spare).applied == last && node(spare).durable == last.previous)
         #expect(node(leader).progress(of: node(spare).id)?.match == last.previous)
         cluster.run(milliseconds: 50)
@@ -55,12 +55,12 @@ import TestSupport
         cluster.isolate(fast)
         let first = cluster[leader].send(.put("k", "w"))
         cluster.settle()
-        #expect(!isAnswered(first, on: leader))
+        #expect(!hasResponse(first, on: leader))
         #expect(cluster[leader].replica.nextWake == Tick(milliseconds: cluster.now + 4))
         cluster.run(milliseconds: 25)
         let second = cluster[leader].send(.put("k", "x"))
         cluster.settle()
-        #expect(isAnswered(first, on: leader) && isAnswered(second, on: leader))
+        #expect(hasResponse(first, on: leader) && hasResponse(second, on: leader))
     }
 
     @Test("a read asks one follower, and the other after a timeout")
@@ -81,11 +81,11 @@ import TestSupport
         #expect(cluster.leader == spare)
     }
 
-    @Test("a forwarded write is answered from its receipt, and the response follows within 500 ms")
+    @Test("a forwarded write is served from its receipt, and the response follows within 500 ms")
     func delayedResponse() {
         let ticket = cluster[spare].send(.put("k", "w"))
         cluster.settle()
-        #expect(isAnswered(ticket, on: spare))
+        #expect(hasResponse(ticket, on: spare))
         let end = Tick(milliseconds: cluster.now + 500)
         #expect(cluster[leader].replica.sender.delayedResponses.isDue(now: end))
         cluster.run(milliseconds: 500)

@@ -1,4 +1,4 @@
-// RepairTests.swift: what is known of damage, and whom to ask for good copies.
+// RepairTests.swift: tracking corrupt pages, and choosing a peer to fetch intact copies from.
 // Belongs here: the rules alone. Never here: members that repair each other (ClusterMembersTests.swift).
 
 import Storage
@@ -10,7 +10,7 @@ import Testing
 @Suite struct RepairTests {
     private static func tick(_ milliseconds: UInt64) -> Tick { Tick(milliseconds: milliseconds) }
 
-    @Test("damage: what is new is due at once, what is known after a pause")
+    @Test("corruption: a new page is requested at once, a known one after a pause")
     func due() {
         var repair = Repair()
         func found(_ page: UInt32, at time: UInt64) -> Bool {
@@ -25,7 +25,7 @@ import Testing
         #expect(found(4, at: 99) && due(at: 99) == .pages([3, 4]))
     }
 
-    @Test("damage: it is over once every page is whole, also those that were found meanwhile")
+    @Test("corruption: it clears once every page is repaired, including those found meanwhile")
     func healed() {
         var repair = Repair()
         func areWhole(_ pages: Set<UInt32>, left: [UInt32] = []) -> Bool {
@@ -36,7 +36,7 @@ import Testing
         #expect(!areWhole([3], left: [9]))
         #expect(repair.corruption == .pages([4, 9]))
         #expect(areWhole([4, 9]) && repair.corruption == nil)
-        // Nobody knows which pages those are
+        // The affected pages are unknown
         _ = repair.add(.everything, now: Self.tick(0))
         #expect(!areWhole([1, 2, 3]) && repair.corruption == .everything)
     }
@@ -54,7 +54,7 @@ import Testing
         #expect(!repair.isProven)
     }
 
-    @Test("damage: the members are asked by turns, and one that was not asked is still next")
+    @Test("corruption: the members are asked in rotation, and one that was not asked is still next")
     func sources() {
         var repair = Repair()
         #expect(repair.source(among: []) == nil)

@@ -151,7 +151,7 @@ import TestSupport
 
     // Without this, who holds the first of two leases with one id keeps the second one alive, or revokes it.
     @Test(
-        "void batch: no id of a lease is given out again, and remaining times are written down in time"
+        "void batch: no id of a lease is given out again, and remaining times are persisted in time"
     )
     func outlived() throws {
         let rig = try ReplicaRig.started()
@@ -177,7 +177,7 @@ import TestSupport
 
     // Without this, they are refused for a page that they do not need; on a sole member again with each attempt to
     // compact.
-    @Test("void batch: where compaction met a bad page, requests beside it are carried out once")
+    @Test("void batch: where compaction met a bad page, requests beside it are executed once")
     func badHistory() throws {
         // Given a bad page with old revisions, and a compaction on its way there
         let before = try ReplicaRig.started()
@@ -202,7 +202,7 @@ import TestSupport
         }
         // When each of its steps shares a batch with a put
         while rig.replica.corruption == nil, count < 20 { put(after: 10) }
-        // Then none fails, and the damage is told of
+        // Then none fails, and the corruption is reported
         #expect(rig.replica.corruption != nil)
         let pause = ReplicaLimits.failedWorkPauseMilliseconds
         rig.settle(after: pause)
@@ -219,9 +219,9 @@ import TestSupport
         #expect(try rig.content().keys["new"]?.version == Int64(count))
     }
 
-    // Without this, it waits for ever: nobody asks any more what has become of it.
+    // Without this, it waits forever: its outcome is never checked again.
     @Test(
-        "void batch: the one before it is answered, though a bad page is in the next writer's way")
+        "void batch: the previous batch completes, although a corrupt page blocks the next writer")
     func badTip() throws {
         // Given leases on a page of the file that no memory has any more
         let before = try ReplicaRig.started()
@@ -274,7 +274,7 @@ import TestSupport
         #expect(tickets.map { rig.output.outcome(of: $0) } == [Self.tooLarge, nil])
         let soon = rig.replica.settings.tickMilliseconds
         #expect(rig.replica.nextWake == Tick(milliseconds: rig.now + soon))
-        // The new writer looks for pages to give back first.
+        // The new writer looks for pages to reclaim first.
         for _ in 0..<2 { rig.turn(after: soon) }
         #expect(tickets.map { rig.output.outcome(of: $0) } == [Self.tooLarge, Self.tooLarge])
     }
@@ -282,7 +282,7 @@ import TestSupport
     @Test(
         "disk full: a deletion that is larger than what is left of the log does not end the store")
     func diskFull() throws {
-        // Given long keys, and a log without a next segment that has room for small batches
+        // Given long keys, and a log without a next segment that has space for small batches
         let rig = try ReplicaRig.started(segmentBytes: 64 << 20)
         let noise = Self.noise(1 << 20)
         let filler = Self.noise(1 << 18)
@@ -333,7 +333,7 @@ import TestSupport
         #expect(Self.isTaken(rig.output.outcome(of: ticket)))
     }
 
-    @Test("batch: the greatest request that may be configured fits into the log")
+    @Test("batch: the largest request that may be configured fits into the log")
     func maximum() throws {
         let rig = try ReplicaRig.started()
         let value = Self.noise(ReplicaLimits.requestBytesMax)
@@ -391,7 +391,7 @@ import TestSupport
     }
 
     // Without this, the second of two does not fit into the entry that the first has begun.
-    @Test("lease: the log has room for the most that expires in one batch, at 300 bytes a key")
+    @Test("lease: the log has space for the most that expires in one batch, at 300 bytes a key")
     func expirySum() {
         let changes = ReplicaLimits.changesPerBatchMax + ReplicaLimits.changesPerExpiryMax
         let capacity = LogLimits.payloadBytesMax(segmentBytes: LogLimits.segmentBytes)

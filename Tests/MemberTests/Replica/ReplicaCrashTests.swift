@@ -73,7 +73,7 @@ import TestSupport
 
     /// Runs the workload, checkpoints going on beside it, until the disk fails.
     ///
-    /// Tells of the start, and then of each group once all of it was answered.
+    /// Reports the start, and then each group once all of its requests have completed.
     private static func run(
         _ rig: ReplicaRig, _ groups: ArraySlice<Group>, onResponse: (_ group: Int?) throws -> Void
     ) throws {

@@ -1,5 +1,5 @@
-// ReplicaInboxTests.swift: which news wakes the replica, and which waits until something else does.
-// Belongs here: the inbox by itself. Never here: what a replica waits for (ClusterTests.swift).
+// ReplicaInboxTests.swift: which events wake the replica, and which wait until something else does.
+// Belongs here: the inbox in isolation. Never here: what a replica waits for (ClusterTests.swift).
 
 import Storage
 import Synchronization
@@ -20,7 +20,7 @@ struct ReplicaInboxTests {
 
         var wakes: Int { asked.load(ordering: .relaxed) }
 
-        /// Begins a turn; how much news it takes.
+        /// Begins a turn; returns how many events it takes.
         func take() -> Int {
             var requests: [ReplicaRequest] = []
             var news: [ReplicaNotification] = []
@@ -34,7 +34,7 @@ struct ReplicaInboxTests {
         }
     }
 
-    @Test("a save that is not awaited wakes nobody, and is taken with the next news")
+    @Test("a save that is not awaited does not wake the replica, and is taken with the next event")
     func savesWait() {
         let rig = Rig()
         #expect(rig.take() == 0)

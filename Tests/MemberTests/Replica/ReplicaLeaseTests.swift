@@ -1,5 +1,5 @@
 // ReplicaLeaseTests.swift: leases of a whole member, as time passes over it.
-// Belongs here: their ends, renewals and what is written down of them. Never here: LeaseClock alone.
+// Belongs here: their expiry, renewal and persisted state. Never here: LeaseClock alone.
 // Source: Rules.md L1-L7, L10, L11; Architecture.md, "Invariants", 7.
 
 import Storage
@@ -19,8 +19,8 @@ import TestSupport
         }
     }
 
-    /// Has the remaining time of each lease written down, however short it is.
-    private static func writingDown(
+    /// Has the remaining time of each lease persisted, however short it is.
+    private static func persisting(
         each milliseconds: UInt64
     ) -> (inout ReplicaSettings) -> Void {
         { settings in
@@ -166,10 +166,10 @@ import TestSupport
         #expect(try rig.content().leases == [5: 5, 6: 5])
     }
 
-    // If the answer is made when the request comes, and leaves when the disk has finished, a client relies on three
+    // If the response is made when the request comes, and leaves when the disk has finished, a client relies on three
     // more seconds of a lock that somebody else has by then.
     @Test(
-        "L1, L3: a lease has its full time from when its grant or renewal is answered, however late"
+        "L1, L3: a lease has its full time from when its grant or renewal is acknowledged, however late"
     )
     func lateResponse() throws {
         let rig = try ReplicaRig.started()
@@ -224,7 +224,8 @@ import TestSupport
     }
 
     @Test(
-        "lease: time to live counts down in whole seconds, keys are told when asked, -1 is unknown")
+        "lease: time to live counts down in whole seconds, keys are listed on request, -1 is unknown"
+    )
     func timeToLive() throws {
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 10)
@@ -242,8 +243,8 @@ import TestSupport
     }
 
     // Without this, it ends the process, as often as a client comes back to keep its lease alive.
-    @Test("lease: a damaged page fails the questions that need it, whole, and the member goes on")
-    func damagedKeys() throws {
+    @Test("lease: a corrupt page fails the queries that need it entirely; the member continues")
+    func corruptKeys() throws {
         // Given a lease whose keys fill several pages, of a user who may write them
         let rig = try ReplicaRig.started()
         let permission = WirePermission(kind: 1, key: "k", rangeEnd: "l")
@@ -263,7 +264,7 @@ import TestSupport
         let corrupt = Outcome.failure(EtcdError.corrupt.status)
         var (refusedRenewals, refusedQueries) = (0, 0)
         for page in 2...rig.pages.committedState.pageCount {
-            // When a page is damaged that a start does not need
+            // When a page is corrupt that a start does not need
             let again = try rig.restarted(corrupting: page)
             guard again.replica.failure == nil, again.replica.corruption == nil else { continue }
             let renewal = again.send(
@@ -273,20 +274,20 @@ import TestSupport
                 .leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: true)),
                 by: .user(Caller(name: AuthState.root, revision: 99)))
             again.settle()
-            // Then no answer has only some of the keys, and the member goes on
+            // Then no response has only some of the keys, and the member goes on
             #expect(again.replica.failure == nil, "page \(page)")
             if again.output.outcome(of: renewal) == corrupt { refusedRenewals += 1 }
-            let told = again.output.outcome(of: query)
-            if told == corrupt {
+            let received = again.output.outcome(of: query)
+            if received == corrupt {
                 refusedQueries += 1
             } else {
-                #expect(try DecodedTimeToLive(told).keys.count == 50, "page \(page)")
+                #expect(try DecodedTimeToLive(received).keys.count == 50, "page \(page)")
             }
         }
         #expect(refusedRenewals > 0 && refusedQueries > 0)
     }
 
-    @Test("lease: an answer that rests on a batch waits for it")
+    @Test("lease: a response that depends on a batch waits for it")
     func questionWaits() throws {
         let rig = try ReplicaRig.started()
         rig.output.clear()
@@ -331,13 +332,13 @@ import TestSupport
         #expect(try again.content().leases[6] == 200_000)
     }
 
-    @Test("lease: no time is lost by writing it down, however soon another leader follows")
+    @Test("lease: no time is lost by persisting it, however soon another leader follows")
     func checkpointedInFull() throws {
-        // Given elections that take a tenth of a second, and times written down each 1.2 seconds
+        // Given elections that take a tenth of a second, and times persisted each 1.2 seconds
         func adjust(_ settings: inout ReplicaSettings) {
             settings.electionTimeoutMilliseconds = 100
             settings.heartbeatMilliseconds = 20
-            Self.writingDown(each: 1200)(&settings)
+            Self.persisting(each: 1200)(&settings)
         }
         let rig = try ReplicaRig.started(adjust)
         let began = rig.now
@@ -355,9 +356,9 @@ import TestSupport
     }
 
     /// Of scenario single, seed 9000132.
-    @Test("lease: what each new leader adds to its time does not add up")
+    @Test("lease: the extensions by successive leaders do not accumulate")
     func leadersInTurn() throws {
-        let adjust = Self.writingDown(each: 100)
+        let adjust = Self.persisting(each: 100)
         var rig = try ReplicaRig.started(adjust)
         try Self.granted(rig, id: 5, ttl: 2)
         // Given ten processes one after the other, none of which lives as long as the time that it adds
@@ -375,8 +376,8 @@ import TestSupport
     }
 
     /// Of scenario rolling, seed 70002201 with `--short`.
-    @Test("lease: one whose time is over is not written down again, or its end would wait for that")
-    func notWrittenDownAtTheEnd() throws {
+    @Test("lease: an expired one is not persisted again, which would delay its revocation")
+    func notPersistedOnceExpired() throws {
         let rig = try ExecutorRig()
         try rig.run(.leaseGrant(LeaseGrantRequest(ttl: 10, id: 7)))
         func begin(_ milliseconds: UInt64) throws -> Lease? {
@@ -390,9 +391,9 @@ import TestSupport
         #expect(try begin(10_000) == written)
     }
 
-    @Test("lease: one granted anew under an id whose time is written down has all of its time")
+    @Test("lease: one granted again under an id whose time is persisted has all of its time")
     func grantedAgainAtCheckpoint() throws {
-        let adjust = Self.writingDown(each: 500_000)
+        let adjust = Self.persisting(each: 500_000)
         let rig = try ReplicaRig.started(adjust)
         try Self.granted(rig, id: 5, ttl: 600)
         // Given a batch in which a new lease takes the place of one with 100 seconds left
@@ -408,7 +409,7 @@ import TestSupport
         #expect(try again.content().leases == [5: 600])
     }
 
-    @Test("lease: a keep-alive after its time was written down is written down too")
+    @Test("lease: a keep-alive after its time was persisted is persisted too")
     func renewedAfterCheckpoint() throws {
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 3600)
@@ -422,9 +423,9 @@ import TestSupport
         #expect(try again.content().leases[5] == 3600)
     }
 
-    @Test("lease: once a renewal is written down the next ones need no entry")
+    @Test("lease: once a renewal is persisted the next ones need no entry")
     func renewedFromMemory() throws {
-        // Given a lease whose remaining time was written down
+        // Given a lease whose remaining time was persisted
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 3600)
         rig.settle(after: 300_001)
@@ -437,14 +438,14 @@ import TestSupport
         rig.turn()
         rig.settle(after: 20)
         #expect(try Self.lease(rig.output.outcome(of: renewal)).ttl == 3600)
-        // Then the next renewal is answered in its turn
+        // Then the next renewal is served in its turn
         let next = rig.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))
         rig.turn()
         #expect(try Self.lease(rig.output.outcome(of: next)).ttl == 3600)
     }
 
-    @Test("lease: one that is granted anew in the batch that ends the old one of its id lives on")
-    func grantedAnew() throws {
+    @Test("lease: one that is granted again in the batch that ends the old one of its id lives on")
+    func grantedAgain() throws {
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 10)
         rig.send(.leaseRevoke(LeaseRevokeRequest(id: 5)))
@@ -469,7 +470,7 @@ import TestSupport
         #expect(try rig.content().leases.isEmpty)
     }
 
-    @Test("L3: who is told that a lease is over finds it gone, however many end with it")
+    @Test("L3: a lease reported as expired is already deleted, however many expire with it")
     func manyTooLate() throws {
         // Given more leases than one batch revokes
         let rig = try ReplicaRig.started()
@@ -479,7 +480,7 @@ import TestSupport
         // When the last one is kept alive just after its time
         let late = rig.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: Int64(count))))
         rig.turn(after: 5_000)
-        // Then the answer leaves with the second batch, which follows at once
+        // Then the response leaves with the second batch, which follows at once
         #expect(rig.replica.pipeline.responseCounts == [0, 1])
         rig.settle()
         #expect(try Self.lease(rig.output.outcome(of: late)).ttl == 0)

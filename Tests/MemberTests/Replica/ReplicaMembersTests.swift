@@ -21,7 +21,7 @@ import TestSupport
     private static let addLearner = ReplicaRequest.Body.memberAdd(
         MemberAddRequest(peerURLs: ["http://x:1"], isLearner: true), nonce: 1)
 
-    @Test("change: it is published with its answer, and is there after a restart")
+    @Test("change: it is published with its response, and is there after a restart")
     func lasting() throws {
         let rig = try ReplicaRig.started()
         rig.send(Self.addLearner)
@@ -36,7 +36,7 @@ import TestSupport
         #expect(again.replica.tip?.executor.members == (try members(rig)))
     }
 
-    @Test("change: one that is refused takes nothing else of its batch with it")
+    @Test("change: a refused one does not affect the rest of its batch")
     func refused() throws {
         let rig = try ReplicaRig.started()
         let put = rig.send(.put("a", "1"))
@@ -56,8 +56,8 @@ import TestSupport
         #expect(try members(rig).count == 2)
     }
 
-    // If each is a batch by itself, more of them in a row than the stack has room for end the process.
-    @Test("change: who may not ask for one costs no batch, however many there are")
+    // If each is a batch of its own, more of them in a row than the stack has space for end the process.
+    @Test("change: unauthorized requests cost no batch, however many there are")
     func unauthorized() throws {
         let rig = try ReplicaRig.started()
         let commands: [AuthCommand] = [

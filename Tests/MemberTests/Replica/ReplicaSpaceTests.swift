@@ -30,7 +30,7 @@ import TestSupport
     }
 
     // Without this, the leader sends them all again, as long as the disk is full.
-    @Test("disk: a follower does not say that it lacks entries while it has no room for them")
+    @Test("disk: a follower does not say that it lacks entries while it has no space for them")
     func fullDisk() throws {
         // Given a log that finds no space
         let follower = try Follower()
@@ -40,11 +40,11 @@ import TestSupport
         // When the leader sends another entry, and asks what became of it
         follower.append([2], after: 1)
         follower.append(nil, after: 2)
-        // Then only the first has an answer once there is space
+        // Then only the first has a response once there is space
         #expect(follower.rig.save())
         let before = try follower.takeResponses()
         #expect(before == [.appendAccepted(match: LogIndex(1))])
-        // And so has the next question
+        // And so has the next probe
         follower.append(nil, after: 2)
         let first = EntryID(term: Term(1), index: LogIndex(1))
         let after = try follower.takeResponses()

@@ -12,19 +12,19 @@ import TestSupport
 @testable import MemberTestSupport
 
 @Suite struct ReplicaTests {
-    @Test("answers: nothing is posted before the log has saved the batch")
+    @Test("responses: nothing is posted before the log has saved the batch")
     func nothingBeforeTheSave() throws {
         // Given a member with a watch somewhere
         let rig = try ReplicaRig.started()
         rig.send(.subscribe(true))
         rig.settle()
         rig.output.clear()
-        // When requests are carried out, and turns go by, but nothing is saved
+        // When requests are executed, and turns go by, but nothing is saved
         let first = rig.send(.put("a", "1"))
         let refused = rig.send(.put("b", "1", lease: 77))
         rig.turn()
         rig.turn(after: 500)
-        // Then nobody hears of it, not even of the refusal: it rests on what is not committed
+        // Then no response is sent, not even the refusal: it depends on uncommitted state
         #expect(rig.output.messages.isEmpty)
         #expect(try rig.content().keys.isEmpty)
         #expect(rig.status.pendingProposals == 2)
@@ -37,7 +37,7 @@ import TestSupport
     }
 
     @Test(
-        "answers: batches that run on top of each other are answered in order"
+        "responses: batches that run on top of each other are served in order"
     )
     func speculation() throws {
         let rig = try ReplicaRig.started()
@@ -56,7 +56,7 @@ import TestSupport
         #expect(revisions == [2, 3, 4])
     }
 
-    @Test("answers: the window of batches is bounded, and what does not fit waits")
+    @Test("responses: the window of batches is bounded, and what does not fit waits")
     func window() throws {
         let rig = try ReplicaRig.started()
         rig.output.clear()
@@ -75,7 +75,7 @@ import TestSupport
                 == Int64(1 + ReplicaLimits.batchesInFlightSoleVoterMax + extra))
     }
 
-    @Test("answers: a batch takes a bounded number of requests and of bytes")
+    @Test("responses: a batch takes a bounded number of requests and of bytes")
     func batchBounds() throws {
         let rig = try ReplicaRig.started()
         for number in 0...ReplicaLimits.requestsPerBatchMax {
@@ -138,7 +138,7 @@ import TestSupport
     // MARK: watches
 
     @Test(
-        "events: a subscriber gets a batch's events before its answers, and in order"
+        "events: a subscriber gets a batch's events before its responses, and in order"
     )
     func eventsBeforeResponses() throws {
         // Given two loops of which one has watches
@@ -147,7 +147,7 @@ import TestSupport
         rig.settle()
         #expect(rig.output.subscriptions == [1])
         rig.output.clear()
-        // When a transaction and a put are carried out in one batch
+        // When a transaction and a put are executed in one batch
         rig.send(
             .txn(
                 TxnRequest(success: [
@@ -155,7 +155,7 @@ import TestSupport
                 ])), loop: 1)
         rig.send(.put("c", "3"), loop: 1)
         rig.settle()
-        // Then the loop with watches, and only it, gets the events before the answers
+        // Then the loop with watches, and only it, gets the events before the responses
         #expect(rig.output.messages.allSatisfy { $0.loop == 1 })
         guard case .events(let batch)? = rig.output.messages.first?.message else {
             Issue.record("\(rig.output.messages)")
@@ -174,7 +174,7 @@ import TestSupport
         let rig = try ReplicaRig.started()
         _ = rig.ask(.put("a", "1"))
         rig.output.clear()
-        // Given a batch on the tip that is not committed yet, carried out when nobody wanted events
+        // Given a batch on the tip that is not committed yet, executed when no loop wanted events
         rig.send(.put("a", "2"))
         rig.turn()
         rig.send(.subscribe(true))
@@ -194,7 +194,7 @@ import TestSupport
         #expect(rig.output.skips == [3])
     }
 
-    @Test("events: a loop that does not take its events is told to read them from the store")
+    @Test("events: a loop that does not take its events is signaled to read them from the store")
     func skipped() throws {
         let rig = try ReplicaRig.started()
         rig.send(.subscribe(true))
@@ -221,7 +221,7 @@ import TestSupport
 
     // MARK: reads
 
-    @Test("reads: a read index waits for a leader, and is answered with one")
+    @Test("reads: a read index waits for a leader, and completes once there is one")
     func readIndex() throws {
         let disk = FaultyDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 64 << 10)
@@ -256,7 +256,7 @@ import TestSupport
         #expect(rig.status.leadsAsSoleVoter)
     }
 
-    @Test("start: questions about leases wait for a leader, reads for the first commit")
+    @Test("start: lease queries wait for a leader, reads for the first commit")
     func beforeLeadership() throws {
         let disk = FaultyDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 64 << 10)
@@ -287,7 +287,7 @@ import TestSupport
     }
 
     @Test(
-        "answers: what changes nothing writes nothing, and waits for what it rests on"
+        "responses: a no-op writes nothing, and waits for the batch that it depends on"
     )
     func unchanged() throws {
         let rig = try ReplicaRig.started()
@@ -341,7 +341,7 @@ import TestSupport
 
     @Test("disk full: puts are refused, deletions go on, the alarm is raised and clears itself")
     func diskFull() throws {
-        // Given a disk with less room than the next checkpoint might need
+        // Given a disk with less space than the next checkpoint might need
         let rig = try ReplicaRig.started()
         _ = rig.ask(.put("a", "1"))
         rig.disk.setCapacity(rig.disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
@@ -376,7 +376,7 @@ import TestSupport
         rig.output.clear()
         let begun = rig.send(.put("a", "1"))
         rig.turn()
-        // Given a log that can't be written, of which the replica hears while it carries out a request
+        // Given a log that can't be written, of which the replica hears while it executes a request
         rig.disk.inject(.full(written: 0), onNext: .write)
         #expect(!rig.save())
         let refused = rig.send(.put("b", "1"))
@@ -395,7 +395,7 @@ import TestSupport
     }
 
     // Without this, it sleeps until something else comes, and the client waits as long.
-    @Test("disk full: a sole member whose log waits for space looks again by itself")
+    @Test("disk full: a sole member whose log waits for space retries automatically")
     func looksAgain() throws {
         let rig = try ReplicaRig.started()
         rig.turn(after: DiskSpaceMonitor.checkMilliseconds)
@@ -420,7 +420,7 @@ import TestSupport
         #expect(rig.ask(.put("a", "1")) == .failure(EtcdError.noSpace.status))
     }
 
-    @Test("disk full: bug SU5: requests for long do not end the store", arguments: [true, false])
+    @Test("disk full: bug SU5: sustained requests do not stop the store", arguments: [true, false])
     func diskFullForLong(puts: Bool) throws {
         // Given a log without a next segment, and keys to delete
         let rig = try ReplicaRig.started(segmentBytes: 16 << 10)
@@ -438,7 +438,7 @@ import TestSupport
 }
 
 extension ReplicaRig {
-    /// The answer to a put.
+    /// The response to a put.
     func put(_ outcome: Outcome?) throws -> DecodedPutResponse {
         guard case .response(let bytes)? = outcome else {
             Issue.record("\(String(describing: outcome))")

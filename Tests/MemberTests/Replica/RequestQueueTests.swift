@@ -14,7 +14,7 @@ import Testing
     private static let keepAlive = ReplicaRequest(
         origin: .replica, body: .leaseKeepAlive(LeaseKeepAliveRequest(id: 1)), byteCount: 0)
 
-    @Test("admission: puts fill the queue to its number, and what is vital still has places")
+    @Test("admission: puts fill the queue to its limit, and high-priority requests still fit")
     func number() {
         let max = ReplicaLimits.queuedRequestsMax
         #expect(Admission.admits(Self.put(1), count: max - 1, bytes: 0))
@@ -24,7 +24,7 @@ import Testing
         #expect(!Admission.admits(Self.keepAlive, count: reserved, bytes: 0))
     }
 
-    @Test("admission: a full queue takes what ends a storm, and not what clients storm with")
+    @Test("admission: a full queue accepts requests that end an overload, not those that cause it")
     func kinds() {
         func isAdmitted(_ body: ReplicaRequest.Body) -> Bool {
             let request = ReplicaRequest(origin: .replica, body: body, byteCount: 1)
@@ -52,7 +52,7 @@ import Testing
         for body in ordinary { #expect(!isAdmitted(body), "\(body)") }
     }
 
-    @Test("admission: a queue that some have filled still has places for who has little waiting")
+    @Test("admission: a full queue still has slots for connections with few pending requests")
     func modest() {
         let (countMax, bytesMax) = (ReplicaLimits.queuedRequestsMax, ReplicaLimits.queuedBytesMax)
         let (count, bytes) = (
@@ -68,7 +68,7 @@ import Testing
         #expect(Admission.admits(Self.keepAlive, count: countMax + count, bytes: bytesMax + bytes))
     }
 
-    @Test("order: what is put back comes first again, and counts again")
+    @Test("order: requeued requests come first, and count again")
     func putBack() {
         var queue = RequestQueue()
         let requests = (1...5).map { Self.put($0) }
@@ -92,12 +92,12 @@ import Testing
                 Self.keepAlive, count: 5, bytes: max + ReplicaLimits.highPriorityBytesReserve))
     }
 
-    @Test("admission: one alone is always taken, for its size was judged before")
+    @Test("admission: an empty queue accepts any request, since its size was checked earlier")
     func alone() {
         #expect(Admission.admits(Self.put(ReplicaLimits.queuedBytesMax * 2), count: 0, bytes: 0))
     }
 
-    @Test("queue: bytes and vital ones are counted whatever way requests go")
+    @Test("queue: bytes and high-priority requests are counted however requests leave")
     func counts() {
         var queue = RequestQueue()
         queue.append(contentsOf: [Self.put(10), Self.keepAlive, Self.put(20), Self.keepAlive])
@@ -111,7 +111,7 @@ import Testing
         #expect(queue.popFirst() == nil)
     }
 
-    @Test("queue: what is vital passes the others, which keep their order")
+    @Test("queue: high-priority requests pass the others, which keep their order")
     func vital() {
         var queue = RequestQueue()
         func renewal(_ id: Int64) -> ReplicaRequest {
@@ -131,7 +131,7 @@ import Testing
         #expect(queue.takeAll().map(\.byteCount) == [10, 20, 3])
     }
 
-    @Test("queue: places hold while many come and go")
+    @Test("queue: positions stay valid while many requests are added and removed")
     func manyTurns() {
         var queue = RequestQueue()
         var (next, expected) = (0, 0)

@@ -57,8 +57,8 @@ import TestSupport
         }
     }
 
-    // Without this, its watches stay open without a word, and writes sent through it fail though they are carried out.
-    @Test("disk full: a follower that stands still sends its clients to the others")
+    // Without this, its watches stay open without events, and writes sent through it fail though they are executed.
+    @Test("disk full: a follower that is stalled sends its clients to the others")
     func fullFollower() throws {
         // Given watches on a follower whose disk is full
         let world = try World()
@@ -70,7 +70,7 @@ import TestSupport
         world.put("1", "2", "3")
         world.run(milliseconds: 2000)
         #expect(watch.isOpen && strict.isOpen)
-        // When it has not got on for three election timeouts, then they end, the first so that it goes on elsewhere
+        // When it has not progressed for three election timeouts, then they end, the first so that it goes on elsewhere
         world.run(milliseconds: 2000)
         #expect(watch.status == EtcdError.stopped.status)
         #expect(strict.status == EtcdError.noLeader.status)
@@ -81,7 +81,7 @@ import TestSupport
         #expect(late.isOpen)
         world.run(milliseconds: 1000)
         #expect(late.status == EtcdError.stopped.status)
-        // And a put is refused before it is passed on
+        // And a put is refused before it is forwarded
         let refused = world.router.call(.put, PutRequest(key: "k", value: "4").encoded())
         #expect(refused.status == EtcdError.noLeader.status)
         #expect(world.router.loop.submitted.isEmpty)
@@ -96,7 +96,7 @@ import TestSupport
         #expect(world.watch(needsLeader: true).isOpen)
     }
 
-    @Test("disk full: a follower that gets on from time to time keeps its clients")
+    @Test("disk full: a follower that makes progress from time to time keeps its clients")
     func slowFollower() throws {
         let world = try World()
         let watch = world.watch(needsLeader: true)
@@ -114,7 +114,7 @@ import TestSupport
         #expect(try world.follower.content().keys["k"]?.value == "and again")
     }
 
-    @Test("a member that stands still refuses what it could not answer, and passes the rest on")
+    @Test("a stalled member refuses requests that it could not complete, and forwards the rest")
     func refusals() throws {
         let rig = try RouterRig()
         rig.rig.status.leadsAsSoleVoter = false
@@ -131,7 +131,7 @@ import TestSupport
         let login = AuthenticateRequest(name: "root", password: "r").encoded()
         #expect(status(.authenticate, login)?.message == "there is no connection available")
         #expect(rig.loop.submitted.isEmpty)
-        // That a lease lives it can tell, and who leaves a queue waits for no answer
+        // It can still confirm a live lease, and a client that leaves a queue needs no response
         let renewal = FakeCall()
         rig.router.start(renewal, .leaseKeepAlive, needsLeader: true)
         rig.router.receive(renewal, .leaseKeepAlive, LeaseKeepAliveRequest(id: 5).encoded())

@@ -20,7 +20,9 @@ import Testing
         return connection
     }
 
-    @Test("alarms: one that the store raised for two causes ends with the second, under any leader")
+    @Test(
+        "alarms: one that the store raised for two causes clears once both are gone, under any leader"
+    )
     func causes() throws {
         let connection = try Self.store()
         var registry = try AlarmRegistry(connection: connection, ownID: Self.own)
@@ -53,7 +55,7 @@ import Testing
         #expect(registry.rows.isEmpty)
     }
 
-    @Test("alarms: what a leader raised that fails is the next one's from then on")
+    @Test("alarms: the next leader inherits those that a failed leader raised")
     func leaders() throws {
         let connection = try Self.store()
         var registry = try AlarmRegistry(connection: connection, ownID: Self.own)

@@ -38,7 +38,7 @@ import Testing
         #expect(registry.state.revision == 2 && registry.state.isEnabled)
     }
 
-    @Test("auth: a grant covers a lease until a key of others hangs on it, or it ends")
+    @Test("auth: a grant covers a lease until another user's key is attached, or it ends")
     func keys() throws {
         var registry = try Self.registry()
         let grant = try #require(registry.state.grant(of: Self.user))
@@ -52,7 +52,7 @@ import Testing
         #expect(!registry.covers(8, grant))
     }
 
-    @Test("auth: what was found out about leases is void with the users it is of")
+    @Test("auth: cached lease permissions are invalidated when the users change")
     func users() throws {
         var registry = try Self.registry()
         let grant = try #require(registry.state.grant(of: Self.user))

@@ -1,4 +1,4 @@
-// ExecutorClusterTests.swift: what each membership request checks, writes and answers.
+// ExecutorClusterTests.swift: what each membership request checks, writes and returns.
 // Belongs here: one rule a test, on a plain database in memory. Never here: the counts alone
 // (ReconfigurationRulesTests), URLs (RouterClusterTests), commits (Replica's tests).
 // Source: Rules.md K1-K7, K9, G2, G4, G17, G18.
@@ -40,7 +40,7 @@ final class ClusterRig {
         get throws { try MemberTable(connection: rig.connection).all() }
     }
 
-    /// Runs a request that has to change the members, as a batch by itself; its answer.
+    /// Runs a request that has to change the members, as a batch of its own; its response.
     func change(_ body: ReplicaRequest.Body) throws -> [UInt8] {
         beginBatch()
         let bytes = try rig.executor.execute(body)
@@ -97,7 +97,8 @@ final class ClusterRig {
 
     // MARK: adding
 
-    @Test("K2: the answer has the new member and the whole list; header and revision stay (G2, G4)")
+    @Test(
+        "K2: the response has the new member and the whole list; header and revision stay (G2, G4)")
     func add() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
         let response = try cluster.add(["http://x:1", "http://y:1"])
@@ -203,7 +204,7 @@ final class ClusterRig {
 
     // MARK: removing
 
-    @Test("K5: a removed member is gone from the list, its id noted, the rest is answered")
+    @Test("K5: a removed member is gone from the list, its id recorded, the rest returned")
     func remove() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
         let response = try BootstrapResponse(decoding: cluster.change(Self.remove(2)))
@@ -300,7 +301,7 @@ final class ClusterRig {
 
     // MARK: replacing a member that lost its disk
 
-    @Test("rejoin: the old id is removed for ever; a fresh one with its URLs begins as a learner")
+    @Test("rejoin: the old id is removed forever; a fresh one with its URLs begins as a learner")
     func replace() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
         cluster.lose(2)

@@ -1,5 +1,5 @@
 // ExecutorJoiningTests.swift: members that add themselves, and how many there are to be.
-// Belongs here: what the two requests check, write and answer. Never here: who may send them
+// Belongs here: what the two requests check, write and return. Never here: who may send them
 // (BootstrapParticipantTests).
 
 import Storage
@@ -30,7 +30,7 @@ import Testing
         let new = try MemberAddResponse(decoding: cluster.change(join("n3", "http://n3:1"))).added
         let row = try #require(try cluster.members.first { $0.id == new.id })
         #expect((row.name, row.role, row.clientURLs) == ("n3", .learner, []))
-        // While the old one is connected nobody takes its place.
+        // The old member cannot be replaced while it is connected.
         #expect(try cluster.refusal(join("n1", "http://n1:1")) == .memberExists)
         cluster.lose(1)
         let again = try MemberAddResponse(decoding: cluster.change(join("n1", "http://n1:1"))).added
@@ -38,7 +38,7 @@ import Testing
         #expect(try cluster.members.first { $0.id == again.id }?.role == .joining)
     }
 
-    @Test("joining: nobody joins beyond the declared number, and the last names are told to leave")
+    @Test("joining: no member joins beyond the desired count, and the last names must leave")
     func declared() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
         #expect(try declare(3, on: cluster).surplus.isEmpty)
@@ -48,7 +48,7 @@ import Testing
         _ = try cluster.change(join("z", "http://z:1"))
     }
 
-    @Test("joining: where a StatefulSet says the number, pods that are not to run are beyond")
+    @Test("joining: where a StatefulSet sets the count, pods outside its range are surplus")
     func pods() throws {
         let cluster = try ClusterRig(others: [.voter])
         for (id, name) in [(ClusterRig.own, "n-1"), (1, "n-3")] {
@@ -74,7 +74,7 @@ import Testing
         #expect(try beyond(.with { ($0.count, $0.version, $0.statefulSet) = (2, 8, "n") }).isEmpty)
     }
 
-    @Test("joining: an older word of one source changes nothing, an operator's always counts")
+    @Test("joining: a stale count from the same source is ignored; an operator's always applies")
     func versions() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
         #expect(try declare(5, version: 20, on: cluster).count == 5)

@@ -1,4 +1,4 @@
-// ExecutorTests.swift: what each request does to the store, and what it answers.
+// ExecutorTests.swift: what each request does to the store, and what it returns.
 // Belongs here: one rule a test, on a plain database in memory. Never here: batches, commits
 // (ReplicaTests).
 // Source: Rules.md G2, G6, P1-P6, D1-D4, T1-T14, C1, C2, L1, L2, L10, M2-M4.
@@ -26,7 +26,7 @@ import Testing
 
     // MARK: puts
 
-    @Test("put: the answer has the new revision, and the old value if asked")
+    @Test("put: the response has the new revision, and the old value if asked")
     func put() throws {
         let rig = try ExecutorRig()
         let first = try rig.put(PutRequest(key: "a", value: "1", prevKV: true))
@@ -124,7 +124,7 @@ import Testing
         #expect(inside.header?.value == .inTxn(revision: 2))
     }
 
-    @Test("txn: an empty one succeeds, answers nothing and changes nothing")
+    @Test("txn: an empty one succeeds, returns nothing and changes nothing")
     func emptyTxn() throws {
         let rig = try ExecutorRig()
         let response = try rig.txn(TxnRequest())
@@ -222,8 +222,8 @@ import Testing
     }
 
     // Without this, the leader traps here as well.
-    @Test("txn: a put is refused if deletions before it have taken all the room of a request")
-    func noRoom() throws {
+    @Test("txn: a put is refused if deletions before it have used up the request's budget")
+    func budgetExhausted() throws {
         let rig = try ExecutorRig(settings: ExecutorSettings(changesPerRequestMax: 2))
         for key in ["a", "b"] { try rig.run(.put(key, "1")) }
         let txn = TxnRequest(success: [Self.delete("a", "c"), Self.put("x")])
@@ -305,7 +305,7 @@ import Testing
 
     // MARK: leases
 
-    @Test("lease: a short time is raised to the least, ids are free or refused, 0 is chosen")
+    @Test("lease: a short time is raised to the minimum, ids are free or refused, 0 is chosen")
     func grant() throws {
         let rig = try ExecutorRig()
         func grant(_ ttl: Int64, _ id: Int64) throws -> DecodedLeaseResponse {

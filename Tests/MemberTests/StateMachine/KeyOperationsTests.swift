@@ -1,4 +1,4 @@
-// KeyOperationsTests.swift: what is counted of operations on keys, where they are carried out.
+// KeyOperationsTests.swift: what is counted of operations on keys, where they are executed.
 // Belongs here: the counts behind etcd_mvcc_*_total. Never here: their text (MetricsTests).
 
 import Storage
@@ -54,7 +54,7 @@ import Testing
         #expect(Self.counted(status).ranges == 4)
     }
 
-    @Test("a batch counts at the member that carried it out, once it is agreed")
+    @Test("a batch is counted by the member that executed it, once it is committed")
     func followers() throws {
         let world = try ClusterWorld(3)
         let leader = try #require(world.awaitLeader())

@@ -44,7 +44,7 @@ import Testing
         #expect(clock.expired(now: late, limit: 3) == [4])
     }
 
-    @Test("clock: a lease that is revoked and granted anew again and again leaves nothing behind")
+    @Test("clock: a lease that is repeatedly revoked and granted leaves nothing behind")
     func grantedAgain() {
         var clock = LeaseClock()
         clock.insert(Self.lease(2, ttl: 5000, at: 0))
@@ -69,7 +69,7 @@ import Testing
         #expect(clock.soonest(3, longerThan: 1000).isEmpty)
     }
 
-    @Test("clock: a renewed lease is not due at its former deadline, one granted anew at its own")
+    @Test("clock: a renewed lease is not due at its former deadline, one granted again at its own")
     func renewed() {
         var clock = LeaseClock()
         clock.insert(Self.lease(1, ttl: 2, at: 0))

@@ -36,7 +36,7 @@ import Testing
         #expect(clock.expired(now: at(400), limit: 10) == [[1], [3]])
     }
 
-    @Test("login clock: another that begins anew goes on with the deadlines of logins both know")
+    @Test("login clock: a new clock keeps the deadlines of the logins that both know")
     func keptDeadlines() {
         var former = LoginClock(lifetimeMilliseconds: 100)
         for digest in 1...3 as ClosedRange<UInt8> { former.add([digest], of: [7], now: at(0)) }
@@ -61,7 +61,7 @@ import Testing
         #expect(clock.count == 10 && clock.nextDeadline == at(2000))
     }
 
-    @Test("login clock: the one that was unused for longest makes room, of a user or of all")
+    @Test("login clock: the least recently used login is evicted, per user or overall")
     func displaced() {
         var clock = LoginClock(lifetimeMilliseconds: 1000)
         for (digest, user) in [(1, 8), (2, 7), (3, 7), (4, 7)] as [(UInt8, UInt8)] {

@@ -1,5 +1,5 @@
 // OpenBatchTests.swift: what the open batch notes, and how its work is counted.
-// Belongs here: the rules alone. Never here: requests (ExecutorTests.swift), signs of life of a whole leader
+// Belongs here: the rules alone. Never here: requests (ExecutorTests.swift), heartbeats of a whole leader
 // (LongReadingTests.swift).
 
 import Storage
@@ -23,7 +23,7 @@ import Testing
             id: id, timeToLive: 10, deadline: Tick(milliseconds: deadline), persistedTimeToLive: 10)
     }
 
-    @Test("open batch: changes are handed over once, and not even made where nobody wants them")
+    @Test("open batch: changes are taken once, and not recorded without a subscriber")
     func events() {
         var batch = Self.batch()
         batch.add(Self.event)
@@ -73,7 +73,7 @@ import Testing
         BatchWork.ReadCounters(steps: changes * ReplicaLimits.readStepsPerChange, pageLoads: pages)
     }
 
-    @Test("work of a batch: changes, reading and answers count together, from its beginning on")
+    @Test("work of a batch: changes, reading and responses count together, from its beginning on")
     func total() {
         var work = BatchWork(pageLoads: 0)
         work.add(changes: 50)
@@ -87,9 +87,9 @@ import Testing
     }
 
     @Test(
-        "work of a batch: the other members hear of their leader each time that it was so much more"
+        "work of a batch: a heartbeat is sent after each fixed amount of work"
     )
-    func signsOfLife() {
+    func sendsHeartbeats() {
         let share = ReplicaLimits.changesPerHeartbeat
         var work = BatchWork(pageLoads: 0)
         work.begin(at: Self.reading(0))

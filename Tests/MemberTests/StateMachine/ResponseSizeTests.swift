@@ -1,6 +1,6 @@
-// ResponseSizeTests.swift: answers too large to be given in one go.
-// Belongs here: transactions and deletions, whose answers can't be sent in parts. Never here: what is in them.
-// Source: etcd refuses an answer above its bound with ResourceExhausted, as Go's gRPC does.
+// ResponseSizeTests.swift: responses too large to be given in one go.
+// Belongs here: transactions and deletions, whose responses can't be sent in parts. Never here: what is in them.
+// Source: etcd refuses a response above its bound with ResourceExhausted, as Go's gRPC does.
 
 import Storage
 import Testing
@@ -34,14 +34,16 @@ import Testing
                 #expect(!rig.executor.hasChangedKeys)
             }
         }
-        // One less is an answer, and what is deleted first is not counted.
+        // One less fits, and what is deleted first is not counted.
         let fits = TxnRequest(success: [put] + Self.lists.dropLast())
         #expect(try rig.txn(fits).responses.count == Self.lists.count)
         let delete = RequestOp.deleteRange(DeleteRangeRequest(key: "a"))
         #expect(try rig.txn(TxnRequest(success: [delete] + Self.lists)).succeeded)
     }
 
-    @Test("txn: what is nested deeply is answered like what is not", arguments: [1, 2, 127])
+    @Test(
+        "txn: a deeply nested operation gets the same response as a flat one",
+        arguments: [1, 2, 127])
     func nested(depth: Int) throws {
         let rig = try ExecutorRig()
         try rig.run(Self.large("a"))
@@ -57,7 +59,7 @@ import Testing
         for _ in 0..<depth {
             #expect(!response.succeeded && response.responses.count == 1)
             guard case .txn(let inner)? = response.responses.first else {
-                Issue.record("no answer of a transaction")
+                Issue.record("no response of a transaction")
                 return
             }
             response = inner
@@ -72,7 +74,7 @@ import Testing
         #expect(list.kvs.map(\.value.count) == [1 << 20])
     }
 
-    @Test("txn: one whose lists prove too long after it has written is told so, and wrote nothing")
+    @Test("txn: one whose lists prove too long after it has written fails, and is rolled back")
     func afterWriting() throws {
         let rig = try ReplicaRig.started()
         _ = rig.ask(Self.large("a"))
@@ -95,7 +97,7 @@ import Testing
         #expect(call.status == EtcdError.responseTooLarge.status)
     }
 
-    @Test("delete: more former values than fit into an answer refuse it, and all keys stay")
+    @Test("delete: more former values than fit into a response refuse it, and all keys stay")
     func deletion() throws {
         let rig = try ExecutorRig()
         let count = RangeLimits.unsplitResponseBytesMax >> 20

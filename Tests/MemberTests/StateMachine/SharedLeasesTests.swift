@@ -37,7 +37,7 @@ import Testing
         #expect(clock.expired(now: Self.tick(3_500), limit: 1) == [1])
     }
 
-    @Test("board: no loop renews a lease that is found expired, removed, written down or unknown")
+    @Test("board: no loop renews a lease that is found expired, removed, persisted or unknown")
     func off() {
         let board = SharedLeases()
         var clock = Self.clock(board)
@@ -51,7 +51,7 @@ import Testing
         clock.checkpoint(1, remaining: 1, entry: 0)
         #expect(board.renew(1, now: Self.tick(1_000)) == nil)
         #expect(clock[1]?.deadline == Self.tick(3_000))
-        // Until its full time is written down again, a renewal has to come by the replica.
+        // Until its full time is persisted again, a renewal has to come by the replica.
         if let lease = clock[1] { clock.share(lease) }
         #expect(board.renew(1, now: Self.tick(1_000)) == nil)
         #expect(board.renew(9, now: Self.tick(1_000)) == nil)
@@ -86,7 +86,7 @@ import Testing
             #expect(try rig.content().leases == [5: 10])
         }
         #expect(board.renew(5, now: Self.tick(rig.now)) == 10)
-        // Carried out and not yet saved is enough: the answer may be on its way.
+        // Executed and not yet saved is enough: the response may be on its way.
         rig.send(.leaseRevoke(LeaseRevokeRequest(id: 5)))
         rig.turn()
         #expect(board.renew(5, now: Self.tick(rig.now)) == nil)

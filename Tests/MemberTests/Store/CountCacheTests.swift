@@ -52,7 +52,7 @@ import Testing
         #expect(cache.count(revision: 6, bounds: KeyBounds(start: "d", end: Self.end)) == nil)
     }
 
-    @Test("counts: a range that ends before it begins is nobody's rest")
+    @Test("counts: a range that ends before it begins continues no cached page")
     func inverted() {
         let bounds = KeyBounds(start: "zz", end: Self.end)
         #expect(Self.cache().count(revision: 5, bounds: bounds) == nil)

@@ -22,7 +22,7 @@ import TestSupport
                 id: 1, name: "", peerURLs: ["https://h:1"], clientURLs: [], role: .voter)
         ])
 
-    @Test("directory: an empty one has no owner, a founded one names it")
+    @Test("directory: an empty one has no owner, a bootstrapped one names it")
     func bootstrapped() throws {
         let disk = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
@@ -32,7 +32,7 @@ import TestSupport
         #expect(directory.logPath == "data/log")
     }
 
-    @Test("directory: the identity of the greatest cluster comes back whole")
+    @Test("directory: the identity of the largest cluster is read back intact")
     func maximum() throws {
         let urls = (0..<ClusterLimits.urlsPerMemberMax).map { number in
             let start = "https://h:1/\(number)/"
@@ -64,7 +64,7 @@ import TestSupport
     }
 
     @Test(
-        "directory: after a crash while it is founded it is nobody's or the member's",
+        "directory: after a crash during bootstrap it has no owner, or belongs to the member",
         arguments: [Survival.nothing, .everything, .evens, .odds, .random(seed: 5)])
     func bootstrapIsAtomic(survival: Survival) throws {
         for operations in 0..<12 {
@@ -89,7 +89,7 @@ import TestSupport
     }
 
     @Test(
-        "directory: after a crash while a founder is refused it has its identity, or the refusal",
+        "directory: after a crash while an initial member is refused it has its identity, or the refusal",
         arguments: [Survival.nothing, .everything, .evens, .odds, .random(seed: 6)])
     func refusalIsKept(survival: Survival) throws {
         for operations in 0..<8 {
@@ -166,7 +166,7 @@ import TestSupport
         ) { try directory.identity() }
     }
 
-    @Test("directory: a failing disk is reported when it is founded")
+    @Test("directory: a failing disk is reported when it is bootstrapped")
     func failingDisk() throws {
         let disk = FaultyDisk()
         let directory = try DataDirectory(path: "data", disk: disk)

@@ -58,7 +58,7 @@ import TestSupport
     }
 
     @Test(
-        "log apart: it lies where the flag says, and is found without the flag, and after a loss of power"
+        "separate log: it lies where the flag says, and is found without the flag, and after a loss of power"
     )
     func found() throws {
         let disk = FaultyDisk()
@@ -75,14 +75,14 @@ import TestSupport
         #expect(try DataDirectory(path: "data", disk: after).logPath == Self.place)
     }
 
-    @Test("log apart: without the flag it lies in the data directory, as a directory")
+    @Test("separate log: without the flag it lies in the data directory, as a directory")
     func within() throws {
         let disk = FaultyDisk()
         try member(disk, folder: nil)
         #expect(try disk.list("data/log") == [Self.segment])
     }
 
-    @Test("log apart: a log whose disk is not mounted, or is empty, is named, and none is begun")
+    @Test("separate log: a log whose disk is not mounted, or is empty, is named, and none is begun")
     func logMissing() throws {
         for isMountPoint in [false, true] {
             let disk = FaultyDisk()
@@ -99,7 +99,7 @@ import TestSupport
         }
     }
 
-    @Test("log apart: a log without its data directory founds nothing")
+    @Test("separate log: a log without its data directory bootstraps nothing")
     func dataMissing() throws {
         let disk = FaultyDisk()
         try member(disk)
@@ -112,7 +112,7 @@ import TestSupport
     }
 
     @Test(
-        "log apart: a copy of the data directory that fell behind is refused, one that goes on takes over"
+        "separate log: a copy of the data directory that fell behind is refused, a current one adopts the log"
     )
     func copied() throws {
         let disk = FaultyDisk()
@@ -135,7 +135,7 @@ import TestSupport
         #expect(try refusal(disk, "copy").contains("last used with a newer state of it"))
     }
 
-    @Test("log apart: commands that read take no log away from the member that has it")
+    @Test("separate log: commands that read take no log away from the member that has it")
     func commands() throws {
         let disk = FaultyDisk()
         try member(disk)
@@ -145,7 +145,7 @@ import TestSupport
     }
 
     @Test(
-        "log apart: a member that has begun keeps its log, and says how to move it; then that works"
+        "separate log: a member that has begun keeps its log, and says how to move it; then that works"
     )
     func moved() throws {
         for first in [nil, "/wal"] {
@@ -159,7 +159,7 @@ import TestSupport
                     == true)
             stayed = nil
             #expect(try !disk.exists("/new"))
-            // When somebody does as it says
+            // When the operator follows the message's advice
             try disk.createDirectory("/new")
             try copy(disk, old, to: "/new/martlet-log")
             try remove(disk, old)
@@ -171,7 +171,7 @@ import TestSupport
         }
     }
 
-    @Test("log apart: of two logs none is chosen")
+    @Test("separate log: of two logs none is chosen")
     func twoLogs() throws {
         let disk = FaultyDisk()
         try member(disk, folder: nil)
@@ -183,7 +183,7 @@ import TestSupport
         #expect(try start(disk, folder: nil).logPath == "data/log")
     }
 
-    @Test("log apart: a start that came to nothing decides nothing")
+    @Test("separate log: a start that failed decides nothing")
     func corrected() throws {
         let disk = FaultyDisk()
         #expect(try start(disk, folder: nil).logPath == "data/log")
@@ -193,7 +193,7 @@ import TestSupport
     }
 
     @Test(
-        "log apart: after a crash at any moment of a start the next one goes on",
+        "separate log: after a crash at any moment of a start the next one goes on",
         arguments: [Survival.nothing, .everything, .evens, .odds, .random(seed: 7)])
     func crashes(survival: Survival) throws {
         for hasBegun in [false, true] {
@@ -217,7 +217,7 @@ import TestSupport
         }
     }
 
-    @Test("log apart: a full disk keeps no member from starting")
+    @Test("separate log: a full disk keeps no member from starting")
     func full() throws {
         let disk = FaultyDisk()
         try member(disk)
@@ -228,7 +228,7 @@ import TestSupport
     }
 
     @Test(
-        "log apart: a file that does not say where the log is is an error",
+        "separate log: a file that does not say where the log is is an error",
         arguments: [
             "", "martlet log 1\n", "martlet log 2\nmark 1\nwith /a\n",
             "martlet log 1\nmark\nwith /a\n",
@@ -245,13 +245,13 @@ import TestSupport
         ) { try start(disk) }
     }
 
-    @Test("log apart: a path with anything in it comes back")
+    @Test("separate log: a path with anything in it comes back")
     func path() {
         let mark = LogMark(marks: [.max, 1], location: "/a b\nwith c\n/d")
         #expect(LogMark(text: mark.text) == mark)
     }
 
-    @Test("log apart: a restore puts it there, also after one that was interrupted")
+    @Test("separate log: a restore puts it there, also after one that was interrupted")
     func restored() throws {
         let disk = FaultyDisk()
         for _ in 0..<2 {

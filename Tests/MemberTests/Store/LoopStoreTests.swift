@@ -7,7 +7,7 @@ import Testing
 @testable import MemberTestSupport
 
 @Suite struct LoopStoreTests {
-    // If those that long reads needed once are kept for good, large machines run out of places for readers.
+    // If those that long reads needed once are kept permanently, large machines run out of reader slots.
     @Test("of the readers that many long reads had, a few are kept")
     func idleReaders() throws {
         let store = LoopStore(pages: try ReplicaRig.started().pages) { _ in }

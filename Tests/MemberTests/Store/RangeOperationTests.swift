@@ -166,7 +166,7 @@ import Testing
     }
 
     @Test(
-        "range: pages tell the next page's count, whatever the page's size",
+        "range: pages provide the next page's count, whatever the page's size",
         arguments: 1...7 as ClosedRange<Int64>)
     func pages(limit: Int64) throws {
         let (rig, states, _) = try Self.world(seed: 77)
@@ -194,7 +194,7 @@ import Testing
     }
 
     @Test(
-        "range: a large answer in parts has the bytes of one in a single message",
+        "range: a large response in parts has the bytes of one in a single message",
         arguments: [
             RangeRequest(key: [0], rangeEnd: [0]),
             RangeRequest(key: [0], rangeEnd: [0], limit: 250),
@@ -245,7 +245,7 @@ import Testing
         #expect(total == whole.count)
     }
 
-    @Test("range: what is held of a large answer is read once, the rest of it twice")
+    @Test("range: what is held of a large response is read once, the rest of it twice")
     func heldParts() throws {
         let rig = try ExecutorRig()
         for number in 0..<400 {
@@ -330,9 +330,9 @@ import Testing
         }
     }
 
-    /// Steps to the end, with a rest before every other step; how many steps it took, and the answer.
+    /// Steps to the end, with a rest before every other step; how many steps it took, and the response.
     private func finish(_ operation: RangeOperation) throws -> (
-        steps: Int, answer: DecodedRangeResponse
+        steps: Int, response: DecodedRangeResponse
     ) {
         var steps = 1
         while true {
@@ -407,7 +407,7 @@ import Testing
     }
 
     @Test(
-        "range: what an earlier page tells of the count is used, unless it is far away",
+        "range: the count cached from an earlier page is used, unless it is far away",
         arguments: [(1, 2_000), (1_000, 2_007)] as [(Int64, Int64)])
     func countedBefore(limit: Int64, count: Int64) throws {
         // Given 15,000 keys between an earlier page and the next, and 2,000 from there on
@@ -415,7 +415,7 @@ import Testing
         try rig.run(.put("k", "v"))
         try insertKeys(17_000, version: "ver", into: rig)
         let request = RangeRequest(key: "k1015001", rangeEnd: "l", limit: limit)
-        // It tells of seven more than there are: so one sees whether it was asked
+        // The cached count is seven too high, which shows whether it was used
         let known = KnownCount(
             count: 17_007, gap: KeyBounds(start: "k1000001", end: .before(request.key)))
         let operation = try RangeOperation(
@@ -450,7 +450,7 @@ import Testing
         }
     }
 
-    @Test("range: parts whose rows are compacted away meanwhile end the answer")
+    @Test("range: parts whose rows are compacted away meanwhile end the response")
     func partsOvertaken() throws {
         let rig = try ExecutorRig()
         for number in 0..<300 {
@@ -468,7 +468,7 @@ import Testing
         #expect(try operation.nextPart(reader: reader) == nil)
     }
 
-    @Test("range: a small answer is one message even where it might be split")
+    @Test("range: a small response is one message even where it might be split")
     func small() throws {
         let (rig, _, _) = try Self.world(seed: 5)
         for request in [

@@ -16,7 +16,7 @@ final class FaultyInode {
     private var durable: [UInt8]
     /// Sectors of `current` written since the last sync, ascending, without repetition.
     private var unsynced: [Int] = []
-    /// Blocks that the medium does not give back.
+    /// Blocks that cannot be read.
     private var unreadable: [Range<Int>] = []
 
     init(_ bytes: [UInt8]) {

@@ -1,6 +1,6 @@
 // WireFixtures.swift: what the tests of the codec share: hex, a seeded generator, random requests.
 // Belongs here: making input. Never here: expectations.
-// Source: none of the code under test is used to make known answers; see WireRequestTests.swift.
+// Source: none of the code under test is used to make expected values; see WireRequestTests.swift.
 
 @testable import Etcd
 

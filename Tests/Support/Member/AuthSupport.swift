@@ -29,7 +29,7 @@ extension GuardedRig {
         let call = call(.authenticate, request.encoded())
         guard call.status == .ok, let message = call.messages.first else { return nil }
         do throws(WireError) {
-            // In the answer to a client it is the whole token.
+            // In the response to a client it is the whole token.
             return try LoginResponse(decoding: message).index
         } catch {
             return nil

@@ -230,7 +230,7 @@ final class ClusterWorld {
         rigs[place]?.replica.forwardRefused(list.elements.map(\.sequence))
     }
 
-    /// Has a leader take what another member passes on now; returns its answers, which that member has yet to get.
+    /// Has a leader take what another member forwards now; returns its responses, which that member has yet to get.
     func holdResponses(of leader: Int, to place: Int) throws -> [ForwardedResponse] {
         self[place].turn(at: now)
         for case (_, .requests(let bytes)) in self[place].output.takeTraffic() {
@@ -283,7 +283,7 @@ final class ClusterWorld {
 }
 
 extension RecordedOutput {
-    /// What the member has answered to others since the last time; all else that it sent them is lost.
+    /// The member's responses to peers since the last time; all else that it sent them is lost.
     func takeResponses() throws -> [ForwardedResponse] {
         var responses: [ForwardedResponse] = []
         for case (_, .responses(let bytes)) in takeTraffic() {

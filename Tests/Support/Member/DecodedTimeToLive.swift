@@ -1,5 +1,5 @@
 // DecodedTimeToLive.swift: what a member says of a lease, read as a client reads it.
-// Belongs here: that one answer. Never here: what it should say (ReplicaBackgroundTests).
+// Belongs here: that one response. Never here: what it should say (ReplicaBackgroundTests).
 
 @testable import Etcd
 

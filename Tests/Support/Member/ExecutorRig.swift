@@ -27,7 +27,7 @@ final class ExecutorRig {
             now: Tick(milliseconds: 0), term: 3, bytesInUse: bytesInUse, isDiskFull: false)
     }
 
-    /// Carries out a request that has to be refused.
+    /// Executes a request that has to be refused.
     func refusal(_ body: ReplicaRequest.Body) -> RequestFailure? {
         do throws(RequestFailure) {
             _ = try executor.execute(body)
@@ -37,7 +37,7 @@ final class ExecutorRig {
         }
     }
 
-    /// Carries out a request; its answer's bytes.
+    /// Executes a request; its response's bytes.
     @discardableResult
     func run(_ body: ReplicaRequest.Body, by authority: Principal = .anonymous) throws -> [UInt8] {
         try executor.execute(body, by: authority)

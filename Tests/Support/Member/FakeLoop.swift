@@ -28,15 +28,15 @@ final class FakeLoop: LoopEnvironment {
     private var nextNonce: UInt64 = 1
     private var turns: [() -> Void] = []
     private var timers: [(due: Tick, body: () -> Void)] = []
-    /// Requests for the replica that nobody took yet.
+    /// Requests that the replica has not taken yet.
     private(set) var submitted: [ReplicaRequest] = []
     private(set) var turn: UInt64 = 0
-    /// Whether the replica's queue has no room.
+    /// Whether the replica's queue is full.
     var isQueueFull = false
-    /// Told, a turn later, of a request for which there was none.
+    /// Notified, a turn later, of a request that the full queue refused.
     var refused: ((CallTicket) -> Void)?
     var wallClockSeconds: Int64 = 1_000_000
-    /// Whether the threads that compute have no room.
+    /// Whether the queue of the compute threads is full.
     var isComputeFull = false
 
     func compute(

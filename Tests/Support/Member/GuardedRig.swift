@@ -53,7 +53,7 @@ final class GuardedRig {
         router.receive(call, method, message)
     }
 
-    /// Carries requests and answers between loop and replica until there are none.
+    /// Carries requests and responses between loop and replica until there are none.
     func run() {
         var isMoving = true
         while isMoving {
@@ -73,7 +73,7 @@ final class GuardedRig {
     }
 }
 
-/// What a watch answers, as far as refusals go.
+/// A watch's response, reduced to what matters for refusals.
 struct DecodedRefusal: WireDecodable {
     var canceled = false
 

@@ -72,7 +72,7 @@ final class RecordedOutput: ReplicaOutput {
     }
 
     private(set) var repairs: [Corruption] = []
-    /// Who was asked for them.
+    /// The peers that were asked for them.
     private(set) var repairSources: [UInt64] = []
     /// Nothing is begun.
     var refusesRepairs = false

@@ -1,6 +1,6 @@
 // ReplicaRig.swift: a whole member stepped by hand, without threads, on a disk in memory.
 // Belongs here: the driver, what it records, reading the published store. Never here: expectations.
-// Whoever uses it plays the threads: turns, saves and checkpoints come when a test asks for them.
+// The caller stands in for the threads: turns, saves and checkpoints come when a test asks for them.
 
 import Raft
 import TestSupport

@@ -20,7 +20,7 @@ struct ModelStore: Equatable {
     var revision: Int64 = 1
     var compacted: Int64 = -1
 
-    /// Carries out a request that is known to be acceptable.
+    /// Executes a request that is known to be acceptable.
     mutating func apply(_ body: ReplicaRequest.Body) {
         let next = revision + 1
         var changed = false

@@ -1,5 +1,5 @@
 // RouterRig.swift: one event loop's request router and a serving member, both stepped manually.
-// Belongs here: making it, moving requests and answers between the two. Never here: expectations.
+// Belongs here: making it, moving requests and responses between the two. Never here: expectations.
 
 import Storage
 
@@ -50,7 +50,7 @@ final class RouterRig {
         return call
     }
 
-    /// Carries out what was submitted and hands the answers back, until nothing more comes.
+    /// Executes what was submitted and hands the responses back, until nothing more comes.
     func settle() {
         while step() {}
     }

@@ -6,7 +6,7 @@ import Synchronization
 
 @testable import Query
 
-/// Sends its script, whatever it is told, and then appears to have crashed.
+/// Sends its script, whatever it receives, and then appears to have crashed.
 final class ScriptedWorker: QueryWorker {
     static let crash = QueryFailure.crashed("the script ended")
 
