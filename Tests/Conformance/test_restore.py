@@ -359,7 +359,8 @@ def test_a_survivor_becomes_a_cluster_that_strangers_cannot_join() -> None:
         old_cluster, old_revision = client.status().header.cluster_id, client.revision()
         for member in members:
             member.kill()
-        survivor, stale = members[0], members[1]
+        # A follower may apply an entry before it persists it, so choose the longest log, as the runbook does.
+        survivor, stale, _ = sorted(members, key=last_entry, reverse=True)
         shown = martlet("recover", f"--data-dir={survivor.data_dir}", "--dry-run").stdout
         assert re.search(r"last entry: term \d+, index \d+", shown) and "may be lost" in shown
         assert all(name in shown for name in ("n0", "n1", "n2"))
@@ -376,7 +377,7 @@ def test_a_survivor_becomes_a_cluster_that_strangers_cannot_join() -> None:
         with cluster.connect(survivor) as alone:
             assert (everything(alone), alone.revision()) == (before, old_revision + BUMP)
             assert alone.status().header.cluster_id != old_cluster
-            assert [m.name for m in alone.members().members] == ["n0"]
+            assert [m.name for m in alone.members().members] == [survivor.name]
             alone.put(b"after", b"recovery")
             revision = alone.revision()
             hash_kv = alone.hash_kv(revision).hash
@@ -390,7 +391,7 @@ def test_a_survivor_becomes_a_cluster_that_strangers_cannot_join() -> None:
             stale.wipe()
             alone.member_add(stale.peer_url)
             stale.state = "existing"
-            stale.initial_cluster = f"n0={survivor.peer_url},n1={stale.peer_url}"
+            stale.initial_cluster = f"{survivor.name}={survivor.peer_url},{stale.name}={stale.peer_url}"
             stale.start()
             with cluster.connect(stale) as joined:
                 assert joined.get(b"after").value == b"recovery"
