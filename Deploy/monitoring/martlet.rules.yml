@@ -143,7 +143,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: a client has written to the former source after the promotion"
           advice: Move the remaining clients, and stop the former source.
-      # 10 s leave time for a leader change. Releases up to b88ff637 do not export their objective.
+      # 10 s leave time for a leader change. The first build of 0.9.1 does not export its objective.
       - alert: MartletArchiveLagging
         expr: >-
           martlet_archive_lag_seconds > martlet_archive_rpo_seconds + 10

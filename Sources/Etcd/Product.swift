@@ -2,8 +2,8 @@
 // Belongs here: Martlet's version, and the etcd version that it emulates.
 
 package enum Product {
-    /// Martlet's version; the minor number equals the newest peer protocol version.
-    package static let version = "0.9.1"
+    /// Martlet's version; the minor number is at least the newest peer protocol version.
+    package static let version = "0.10.0"
     /// The etcd version reported to clients, which use it for feature detection.
     package static let etcdVersion = "3.6.11"
     /// The cluster version that corresponds to `etcdVersion`.

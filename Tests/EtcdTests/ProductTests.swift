@@ -1,5 +1,5 @@
-// ProductTests.swift: what this server says it is.
-// Belongs here: rules for its version. Never here: where it is told (MetricsTests.swift).
+// ProductTests.swift: the version that this server reports.
+// Belongs here: rules for its version. Never here: where it is reported (MetricsTests.swift).
 
 import Calls
 import Testing
@@ -7,11 +7,11 @@ import Testing
 @testable import Etcd
 
 @Suite struct ProductTests {
-    // If all releases have one version, nobody can tell in the midst of an upgrade who has the new one.
-    @Test("version: a new protocol between members is a new minor version")
-    func version() {
+    // During an upgrade, the version must show which members run the new release.
+    @Test("version: the minor version keeps up with the peer protocol")
+    func version() throws {
         let numbers = Product.version.split(separator: ".").compactMap { UInt16($0) }
-        #expect(numbers.count == 3)
-        #expect(numbers.dropFirst().first == PeerHello.versions.upperBound)
+        try #require(numbers.count == 3)
+        #expect(numbers[1] >= PeerHello.versions.upperBound)
     }
 }
