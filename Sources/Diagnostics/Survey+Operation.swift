@@ -136,7 +136,7 @@ extension Survey {
             evidence: releases.map { "\($0.name) runs \($0.release)." },
             fix:
                 "Finish the upgrade: install the new release and restart one member at a time, the leader last. See "
-                + "\"Rolling restart\" in Upgrade.md.")
+                + "\"Rolling upgrade and downgrade\" in Upgrade.md.")
     }
 
     private var mixedSettings: Finding? {

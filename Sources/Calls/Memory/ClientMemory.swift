@@ -1,6 +1,6 @@
 // ClientMemory.swift: the memory pool that all clients of a member share, and its admission thresholds.
 // Belongs here: totals and thresholds. Never here: the pool's size (MemoryBudget.swift), handling refusals.
-// Source: Memory.md, "When memory runs short".
+// Source: MemoryBudget.md, "Thresholds".
 //
 //   60 %: slow clients are canceled --- 80 %: large messages wait or are refused --- 100 %: small requests are refused
 

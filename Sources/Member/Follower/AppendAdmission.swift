@@ -1,7 +1,7 @@
 // AppendAdmission.swift: whether this member can accept what a leader sends, and whether it makes progress.
 // Belongs here: a follower's log and memory limits. Never here: a leader's limits (Replica+Batch.swift), the effect on
 // clients (LeaderRequirement.swift).
-// Source: Memory.md, "Members with different limits".
+// Source: MemoryBudget.md, "Batches that exceed a member's limit".
 
 internal import Raft
 internal import Storage

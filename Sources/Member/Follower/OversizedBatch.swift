@@ -1,6 +1,6 @@
 // OversizedBatch.swift: decides what a follower does about a batch that exceeds its memory budget.
 // Belongs here: whether to wait, fetch a snapshot, accept or refuse. Never here: measuring (AppendAdmission.swift).
-// Source: Memory.md, "Members with different limits".
+// Source: MemoryBudget.md, "Batches that exceed a member's limit".
 // The follower waits for the others to commit the batch, and then catches up from a snapshot. If they have no quorum
 // without it, it accepts a batch of up to `MemoryBudget.oversizedBatchBytes`. A large batch spans several entries that
 // commit one by one, so committing one of them proves too little: only a snapshot shows that the whole batch committed.

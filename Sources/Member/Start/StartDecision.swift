@@ -1,7 +1,7 @@
 // StartDecision.swift: the startup decision, as a pure function of the disk, the flags and the peers' responses.
 // Belongs here: the decision. Never here: reading files, querying peers, error messages.
 // The overriding rule: never serve an empty or older store while there is any evidence of newer data.
-// Source: the table in Troubleshooting.md. StartDecisionTests.swift compares it with this code for every input.
+// Source: the table in Startup.md. StartDecisionTests.swift compares it with this code for every input.
 
 /// Why a member does not start.
 package enum StartRefusal: Equatable, Sendable {

@@ -1,6 +1,6 @@
 // FastFailoverDetector.swift: Martlet's default failure detector.
 // Belongs here: its thresholds. Never here: probing the leader and polling the voters (RaftNode+Detection.swift).
-// Source: Documentation/operate/Failover.md, "How fast failover works".
+// Source: Documentation/reference/FailureDetection.md.
 
 /// Suspects a leader early, and waits longer after heartbeat gaps that turned out to be harmless.
 public struct FastFailoverDetector: FailureDetector {

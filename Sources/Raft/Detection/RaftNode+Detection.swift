@@ -1,6 +1,6 @@
 // RaftNode+Detection.swift: replaces an unresponsive or isolated leader before the election timeout.
 // Belongs here: probes, suspicion polls, stepping down. Never here: the timeouts (FailureDetector.swift), votes.
-// Source: Martlet's own extension of Raft; the rationale and measurements are in Documentation/operate/Failover.md.
+// Source: Martlet's own extension of Raft; the rationale is in Documentation/reference/FailureDetection.md.
 // In the diagram, "the time" and "the whole timeout" mean the detection timeout.
 //
 //   follower: hears ──half the time──▶ asks its leader ──all of it──▶ suspects, and asks all voters

@@ -1,5 +1,5 @@
 // StartDecisionTests.swift: the decision of a start for every input, against its rule and the table in
-// Troubleshooting.md.
+// Startup.md.
 // Belongs here: the pure function. Never here: how files become its inputs (Conformance/test_start_refusals.py).
 
 import Foundation
@@ -46,7 +46,7 @@ import Testing
     @Test("start: the documented table gives the same decision for every input, and needs each row")
     func table() throws {
         let page = URL(filePath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../../Documentation/operate/Troubleshooting.md")
+            .appending(path: "../../../Documentation/reference/Startup.md")
         let text = try String(contentsOf: page, encoding: .utf8)
         let rows = text.split(separator: "\n").drop { !$0.hasPrefix("| store | etcd |") }
             .dropFirst(2).prefix { $0.hasPrefix("|") }
