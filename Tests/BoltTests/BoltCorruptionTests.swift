@@ -49,8 +49,8 @@ import Testing
 
     @Test("corruption: a tree without end is refused at a depth that no file has")
     func depth() {
-        let pages = (0..<100).map { number in
-            BoltFiles.branch(id: UInt64(4 + number), [([1], UInt64(5 + number))])
+        let pages = (UInt64(4)..<104).map { (id: UInt64) in
+            BoltFiles.branch(id: id, [([1], id + 1)])
         }
         let file = byHand([BoltFiles.rootLeaf(id: 3, bucket: 4)] + pages)
         let error = readError(file)
