@@ -283,7 +283,7 @@ package.targets += [
     tests(of: "Query", using: ["MemberTestSupport"]),
     tests(of: "Server", using: ["MemberTestSupport", "SettingsTestSupport"]),
     tests(of: "Services", using: ["MemberTestSupport", "Offline"]),
-    tests(of: "Settings", using: ["Commands", "SettingsTestSupport", "TestSupport"]),
+    tests(of: "Settings", using: ["Commands", "MemberTestSupport", "SettingsTestSupport"]),
     tests(of: "Simulation", using: ["martlet-sim"]),
     tests(of: "Standby", using: ["MemberTestSupport"]),
     tests(of: "Storage", using: ["Machine", "TestSupport"]),

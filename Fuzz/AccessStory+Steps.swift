@@ -7,6 +7,7 @@ import Transport
 
 @testable import Calls
 @testable import Etcd
+@testable import EtcdTestSupport
 @testable import Member
 @testable import MemberTestSupport
 @testable import Services

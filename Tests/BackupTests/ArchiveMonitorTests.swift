@@ -8,6 +8,7 @@ import Storage
 import Testing
 
 @testable import Backup
+@testable import MemberTestSupport
 
 @Suite struct ArchiveMonitorTests {
     private let writer: MemberID = 2

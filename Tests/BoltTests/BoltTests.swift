@@ -4,6 +4,7 @@
 import Testing
 
 @testable import Bolt
+@testable import EtcdTestSupport
 @testable import Member
 @testable import MemberTestSupport
 

@@ -8,6 +8,7 @@ import TestSupport
 import Testing
 
 @testable import Bolt
+@testable import EtcdTestSupport
 @testable import Member
 @testable import Offline
 

@@ -9,6 +9,7 @@ import TestSupport
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 @testable import Server
 @testable import SettingsTestSupport
 

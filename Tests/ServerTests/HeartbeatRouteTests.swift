@@ -4,6 +4,7 @@ import Raft
 import Testing
 
 @testable import Member
+@testable import MemberTestSupport
 @testable import Server
 
 @Suite("heartbeats behind entries")

@@ -6,6 +6,7 @@ import Raft
 import Storage
 import Testing
 
+@testable import MemberTestSupport
 @testable import Server
 
 @Suite struct MembershipLogTests {

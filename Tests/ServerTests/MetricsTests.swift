@@ -11,6 +11,7 @@ import Testing
 @testable import Etcd
 @testable import Machine
 @testable import Member
+@testable import MemberTestSupport
 @testable import Server
 @testable import Settings
 

@@ -17,6 +17,7 @@ import Transport
 @testable import Etcd
 @testable import Machine
 @testable import Member
+@testable import MemberTestSupport
 @testable import Server
 @testable import SettingsTestSupport
 

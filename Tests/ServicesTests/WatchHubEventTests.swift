@@ -10,6 +10,7 @@ import TestSupport
 @testable import EtcdResponses
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 @testable import Services
 
 @Suite struct WatchHubEventTests {
@@ -239,9 +240,4 @@ import TestSupport
         #expect(try stream.revisions().isEmpty)
         #expect(world.hub.watcherCount == 0)
     }
-}
-
-extension WireKeyValue {
-    /// Value and revision, for short expectations.
-    var text: String { "\(String(decoding: value.array, as: UTF8.self))@\(modRevision)" }
 }

@@ -8,6 +8,7 @@ import Testing
 @testable import EtcdResponses
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 @testable import Services
 
 extension WatchWorld {

@@ -6,6 +6,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 @testable import Settings
 @testable import SettingsTestSupport
 

@@ -3,6 +3,7 @@
 
 import Testing
 
+@testable import Etcd
 @testable import Member
 @testable import Simulation
 

@@ -5,6 +5,7 @@
 internal import Etcd
 internal import Raft
 internal import Storage
+internal import V2Store
 
 extension Executor {
     func change(_ command: AuthCommand) throws(RequestFailure) -> [UInt8] {

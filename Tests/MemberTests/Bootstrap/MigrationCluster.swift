@@ -6,6 +6,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 /// A few members, from what etcd left to a bootstrapped cluster.
 struct MigrationCluster {

@@ -5,6 +5,7 @@ import Raft
 import Testing
 
 @testable import Member
+@testable import MemberTestSupport
 @testable import Storage
 
 @Suite struct DesiredMembershipTests {

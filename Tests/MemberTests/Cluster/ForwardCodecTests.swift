@@ -5,6 +5,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import V2Store
 
 @Suite struct ForwardCodecTests {
     @Test("an extended kind is sent as a lease revocation with its own flag, and is decoded again")

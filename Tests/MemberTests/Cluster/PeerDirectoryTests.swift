@@ -9,6 +9,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 @testable import Settings
 
 @Suite struct PeerDirectoryTests {

@@ -7,6 +7,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct RaftMessageCodecTests {
     @Test("codec: a message without a stamp is what the library makes of it, and either reads it")

@@ -9,6 +9,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct ReconfigurationRulesTests {
     /// Voters 1 (the leader), 2, 3, …, of which the first ones have started and are connected.

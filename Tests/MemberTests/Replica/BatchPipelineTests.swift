@@ -8,6 +8,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct BatchPipelineTests {
     private static func batch(_ index: LogIndex, term: Term = 1, responses: Int = 1)

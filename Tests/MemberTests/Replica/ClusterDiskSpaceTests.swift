@@ -8,6 +8,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct ClusterDiskSpaceTests {
     private static let members = (1...3).map { MemberID($0) }

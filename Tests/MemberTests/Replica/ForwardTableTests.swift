@@ -6,6 +6,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct ForwardTableTests {
     private static let bytesMax = ReplicaLimits.forwardedUnacknowledgedBytesMax

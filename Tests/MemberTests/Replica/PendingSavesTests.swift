@@ -8,6 +8,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct PendingSavesTests {
     private static func saves(_ asked: [UInt64]) -> PendingSaves {

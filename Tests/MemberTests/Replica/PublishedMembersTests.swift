@@ -7,6 +7,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct PublishedMembersTests {
     private static let own = MemberRow(

@@ -6,6 +6,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct RepairTests {
     private static func tick(_ milliseconds: UInt64) -> Tick { Tick(milliseconds: milliseconds) }

@@ -6,6 +6,7 @@ import Synchronization
 import Testing
 
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite("inbox of the replica")
 struct ReplicaInboxTests {

@@ -447,31 +447,3 @@ extension ReplicaRig {
         return try DecodedPutResponse(decoding: bytes)
     }
 }
-
-extension RecordedOutput {
-    /// Revisions at which subscriptions were confirmed.
-    var subscriptions: [Int64] {
-        messages.compactMap {
-            if case .subscribed(let revision) = $0.message { revision } else { nil }
-        }
-    }
-
-    /// The store's revision with each batch of events.
-    var eventRevisions: [Int64] {
-        messages.compactMap {
-            if case .events(let batch) = $0.message { batch.revision } else { nil }
-        }
-    }
-
-    /// Revisions up to which events were held back.
-    var skips: [Int64] {
-        messages.compactMap {
-            if case .skipped(let revision) = $0.message { revision } else { nil }
-        }
-    }
-
-    /// Reads that may go on.
-    var readable: [CallTicket] {
-        messages.compactMap { if case .readable(let ticket) = $0.message { ticket } else { nil } }
-    }
-}

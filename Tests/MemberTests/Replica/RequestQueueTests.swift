@@ -5,6 +5,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct RequestQueueTests {
     private static func put(_ bytes: Int) -> ReplicaRequest {

@@ -9,6 +9,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct AlarmRegistryTests {
     private static let own: MemberID = 7

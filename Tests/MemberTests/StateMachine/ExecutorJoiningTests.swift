@@ -7,6 +7,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct ExecutorJoiningTests {
     private func join(_ name: String, _ url: String) -> ReplicaRequest.Body {

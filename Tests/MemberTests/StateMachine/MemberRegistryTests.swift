@@ -7,6 +7,7 @@ import Storage
 import Testing
 
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct MemberRegistryTests {
     private static func row(_ id: UInt64, _ name: String = "") -> MemberRow {

@@ -7,6 +7,7 @@ import Testing
 
 @testable import Etcd
 @testable import Member
+@testable import MemberTestSupport
 
 @Suite struct OpenBatchTests {
     private static func batch(recordsEvents: Bool = true) -> OpenBatch {

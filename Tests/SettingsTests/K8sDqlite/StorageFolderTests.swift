@@ -7,6 +7,7 @@ import Testing
 @testable import Member
 @testable import Server
 @testable import Settings
+@testable import SettingsTestSupport
 
 @Suite struct StorageFolderTests {
     private static let info = "ID: 7\nAddress: 10.0.0.1:19001\nRole: 0\n"

@@ -1,6 +1,8 @@
 // DecodedTimeToLive.swift: what a member says of a lease, read as a client reads it.
 // Belongs here: that one response. Never here: what it should say (ReplicaBackgroundTests).
 
+import Testing
+
 @testable import Etcd
 
 /// LeaseTimeToLiveResponse, less its header.

@@ -63,3 +63,8 @@ final class ExecutorRig {
         }
     }
 }
+
+extension WireKeyValue {
+    /// Value and revision, for short expectations.
+    var text: String { "\(String(decoding: value.array, as: UTF8.self))@\(modRevision)" }
+}

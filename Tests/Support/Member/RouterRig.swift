@@ -2,6 +2,7 @@
 // Belongs here: making it, moving requests and responses between the two. Never here: expectations.
 
 import Storage
+import Testing
 
 @testable import Calls
 @testable import Etcd
