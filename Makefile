@@ -58,7 +58,8 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
-        unit unit-build unit-run conformance conformance-ready test crash power-loss soak restarts \
+        unit unit-build unit-run conformance conformance-ready conformance-tools conformance-parallel \
+        conformance-timed test crash power-loss soak restarts \
         statefulset upgrade patroni browser v2 standby-sim bench-standby \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
@@ -177,10 +178,10 @@ lint: setup-python
 	Tools/lint/python.sh
 
 # With preconditions, assertions and @testable; the conformance tests use the release binary.
-unit: unit-build
+unit: lint unit-build
 	@$(MAKE) --no-print-directory unit-run
 
-unit-build: setup lint
+unit-build: setup
 	MARTLET_UNIT=1 swift build --build-tests --scratch-path .build-unit $(UNIT_FLAGS)
 
 # Runs the test binary directly, because `swift test` would need the build flags again.
@@ -191,38 +192,27 @@ unit-run:
 	MARTLET_PLANT=1 $(UNIT) --filter StandbySimulationTests/plantedBugs
 
 # Every test runs once. Those that assert a wall-clock limit run last and serially, because a process that shares two
-# cores with seven other tests can miss any limit. The seed is printed first, so that a run that is killed shows it too.
+# cores with seven other tests can miss any limit.
 conformance: conformance-ready
+	@$(MAKE) --no-print-directory --keep-going -j1 conformance-parallel conformance-timed
+
+# The seed is printed first, so that a run that is killed shows it too.
+conformance-parallel: SELECTION = -m 'not timed and $(GATE)' -n $(JOBS) --dist worksteal
+conformance-timed: SELECTION = -m 'timed and $(GATE)'
+conformance-parallel conformance-timed:
 	@cd Tests/Conformance; \
 	export MARTLET_CRASH_SEED=$${MARTLET_CRASH_SEED:-$$SRANDOM}; \
 	echo "The kill -9 tests run with MARTLET_CRASH_SEED=$$MARTLET_CRASH_SEED."; \
-	status=0; \
-	$(PYTEST) -q -m 'not timed and $(GATE)' -n $(JOBS) --dist worksteal || status=$$?; \
-	$(PYTEST) -q -m 'timed and $(GATE)' || status=$$?; \
-	exit $$status
+	$(PYTEST) -q --durations=15 $(SELECTION)
 
-conformance-ready: testbed
+conformance-ready: testbed conformance-tools
+
+conformance-tools:
 	Tests/Conformance/tools.sh --etcd
 	Tools/lint/python.sh --install
 
-# A whole-module build often uses only one core, so the release build runs at low priority while the unit tests build
-# and run. The unit tests' output is printed last: on failure in full, followed by the failed tests. Tool installation
-# mostly waits, so it starts at once unless sudo needs a password. It is never interrupted, which could leave a package
-# half installed. `conformance-ready` repeats both background steps, and so shows their errors.
 test: setup setup-python
-	@{ if [ "$$(id -u)" = 0 ] || sudo -n true; then Tests/Conformance/tools.sh --etcd; fi; } >/dev/null 2>&1 &
-	swift package resolve
-	@nice -n 15 $(MAKE) testbed >/dev/null 2>&1 & release=$$!; \
-	trap 'kill $$(jobs -p) 2>/dev/null || true' EXIT; \
-	$(MAKE) --no-print-directory unit-build; \
-	unit=0; nice -n 15 $(MAKE) --no-print-directory unit-run > .build/unit.txt 2>&1 || unit=$$?; \
-	wait $$release || true; \
-	conformance=0; $(MAKE) --no-print-directory conformance || conformance=$$?; \
-	if [ $$unit = 0 ]; then grep 'Test run with' .build/unit.txt; else \
-	    cat .build/unit.txt; echo 'What failed of the unit tests:'; \
-	    grep '✘.* recorded' .build/unit.txt || echo 'a process, see above'; \
-	fi; \
-	[ $$unit$$conformance = 00 ]
+	@Tools/gate.sh
 
 crash: build
 	Tests/Conformance/tools.sh

@@ -1,0 +1,64 @@
+#!/usr/bin/env bash
+# gate.sh: runs the stages of `make test`, and prints the time of each stage and the slowest tests.
+# Belongs here: the order of the stages, and the report. Never here: what a stage runs (Makefile).
+set -euo pipefail
+cd "$(dirname "$0")/.."
+LOGS=.build/gate
+rm -rf "$LOGS"
+mkdir -p "$LOGS"
+
+# A subshell, so that `time` counts no other stage's processes.
+stage() ( # TARGET [NICENESS]
+  TIMEFORMAT="$1 $SECONDS %0R %0U %0S"
+  { time nice -n "${2:-0}" make --no-print-directory "$1" 2>&3 3>&-; } 3>&2 2>>"$LOGS/stages"
+)
+
+report_stages() {
+  echo
+  sort -k2,2n "$LOGS/stages" | awk -v total=$SECONDS '
+    BEGIN { printf "%-22s %9s %9s %9s\n", "stage", "start", "duration", "CPU" }
+    { printf "%-22s %7d s %7d s %7d s\n", $1, $2, $3, $4 + $5; cpu += $4 + $5 }
+    END { printf "%-22s %9s %7d s %7d s\n", "total", "", total, cpu }'
+}
+
+report_unit_tests() { # STATUS
+  if [ "$1" != 0 ]; then
+    cat "$LOGS/unit"
+    echo 'The unit tests that failed:'
+    grep '✘.* recorded' "$LOGS/unit" || echo 'a whole process; see above'
+    return
+  fi
+  echo 'The slowest unit tests:'
+  sed -En '/Test run with/d; s/^✔ Test (.*) passed after ([0-9]+\.[0-9])[0-9]* seconds\.$/\2 s  \1/p' "$LOGS/unit" |
+    sort -rn | sed -n 1,15p
+  grep 'Test run with' "$LOGS/unit"
+}
+
+swift package resolve
+
+# Installing the tools mostly waits, so it starts at once unless sudo needs a password. It is never interrupted, which
+# could leave a package half installed.
+if [ "$(id -u)" = 0 ] || sudo -n true 2>/dev/null; then stage conformance-tools >/dev/null 2>&1 & fi
+
+# A whole-module build often uses only one core, so the release build runs at low priority beside the unit tests. It has
+# its own process group, so that it can be stopped if an earlier stage fails.
+set -m
+stage testbed 15 </dev/null >/dev/null 2>&1 &
+release=$!
+set +m
+trap '[ -z "$release" ] || kill -- "-$release" 2>/dev/null || true; report_stages' EXIT
+
+stage lint
+stage unit-build
+unit=0
+stage unit-run 15 >"$LOGS/unit" 2>&1 || unit=$?
+wait "$release" || true
+release=
+
+# This repeats the two background stages, and so shows their errors.
+stage conformance-ready
+conformance=0
+stage conformance-parallel || conformance=$?
+stage conformance-timed || conformance=$?
+report_unit_tests $unit
+[ $unit$conformance = 00 ]
