@@ -25,11 +25,13 @@ RELEASE := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization 
 # A target may import only what it declares.
 IMPORTS := --explicit-target-dependency-import-check error
 # `make unit` compiles whole modules, because in batch mode every batch parses the module again and expands all its
-# test macros. It has its own build directory, so `swift test` stays incremental. Backtraces need only line tables,
-# and LLVM's IR verification is skipped to save time.
+# test macros. Backtraces need only line tables, and LLVM's IR verification is skipped to save time.
 UNIT_FLAGS := $(IMPORTS) $(addprefix -Xswiftc ,-DSIMULATION \
     -whole-module-optimization -disable-batch-mode -num-threads 2 -no-emit-module-separately-wmo \
     -gline-tables-only -index-ignore-system-modules -Xfrontend -disable-llvm-verify)
+# `make test-module` and `make test-file` share one unoptimized build, which recompiles only the affected files.
+INCREMENTAL := --scratch-path .build-dev --disable-index-store $(addprefix -Xswiftc ,-DSIMULATION \
+    -gline-tables-only -Xfrontend -disable-llvm-verify)
 
 # Tools and Python environments of the conformance tests; they are kept between runs.
 export MARTLET_TOOLS ?= $(CURDIR)/.venv
@@ -59,7 +61,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready conformance-tools conformance-parallel \
-        conformance-timed test crash power-loss soak restarts \
+        conformance-timed test test-module test-file crash power-loss soak restarts \
         statefulset upgrade patroni browser v2 standby-sim bench-standby \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
@@ -81,6 +83,8 @@ help:
 	@echo '  make clean           remove build and test artifacts'
 	@echo 'Test:'
 	@echo '  make test            run lint, the unit tests, and the conformance tests with real clients'
+	@echo '  make test-module     run the unit tests of one MODULE=Member, built incrementally (FILTER=REGEX)'
+	@echo '  make test-file       run one conformance FILE=test_lease.py, built incrementally (FILTER=WORD)'
 	@echo '  make unit            run only lint and the unit tests'
 	@echo '  make conformance     run only the conformance tests'
 	@echo '  make lint            check the format of Swift files; run ruff and mypy on Python files'
@@ -213,6 +217,19 @@ conformance-tools:
 
 test: setup setup-python
 	@Tools/gate.sh
+
+TESTED_MODULES = $(sort Fuzz $(patsubst Tests/%Tests,%,$(wildcard Tests/*Tests)))
+test-module: setup
+	$(if $(filter $(TESTED_MODULES),$(MODULE)),,$(error MODULE must be one of: $(TESTED_MODULES)))
+	MARTLET_MODULES=$(MODULE) swift build --build-tests $(INCREMENTAL)
+	$(subst .build-unit,.build-dev,$(UNIT)) $(if $(FILTER),--filter '$(FILTER)')
+
+test-file: setup setup-python conformance-tools
+	$(if $(wildcard Tests/Conformance/$(or $(notdir $(FILE)),none)),,$(error FILE must name a file in Tests/Conformance))
+	swift build --product martlet $(INCREMENTAL)
+	$(if $(findstring testbed,$(FILE)),swift build --product martlet-testbed $(INCREMENTAL))
+	cd Tests/Conformance && MARTLET_BIN='$(CURDIR)/.build-dev/debug/martlet' \
+	    $(PYTEST) -q $(notdir $(FILE)) $(if $(FILTER),-k '$(FILTER)') $(FLAGS)
 
 crash: build
 	Tests/Conformance/tools.sh
