@@ -17,8 +17,9 @@ enum SnapshotSaveCommand {
             summary: """
                 Saves a running member's database as an SQLite file, for "martlet snapshot restore" and sqlite3.
                 Use "etcdctl snapshot save" for a file in etcd's format. The snapshot contains every write that
-                was acknowledged before the command started. Flags default to etcdctl's environment variables,
-                such as ETCDCTL_ENDPOINTS.
+                was acknowledged before the command started, but a member without a leader saves its local
+                state, which may be older. Flags default to etcdctl's environment variables, such as
+                ETCDCTL_ENDPOINTS.
                 """,
             fileCount: 1,
             flags: EndpointFlags.all),
