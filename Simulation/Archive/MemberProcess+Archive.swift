@@ -1,5 +1,5 @@
 // MemberProcess+Archive.swift: drives a leader's continuous backup from simulated events.
-// Belongs here: scheduling the archiver. Never here: the archiver itself (Member/Archive).
+// Belongs here: scheduling the archiver. Never here: the archiver itself (Backup/Archive).
 // Source: Server/Backup/ArchiveThread.swift.
 
 import Storage

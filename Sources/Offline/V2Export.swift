@@ -1,5 +1,5 @@
 // V2Export.swift: exports API v2 keys as JSON, for import into other systems.
-// Belongs here: the source and the destination. Never here: the JSON format (Member/V2, V2Dump.swift).
+// Belongs here: the source and the destination. Never here: the JSON format (V2Store, V2Dump.swift).
 
 internal import Member
 package import Storage

@@ -1,5 +1,5 @@
 // ArchiveChain+Times.swift: maps a wall-clock time to a revision within one chain (an unbroken archived Raft log).
-// Belongs here: the search. Never here: choosing among chains (Offline/Archive), recording times (Storage/History).
+// Belongs here: the search. Never here: choosing among chains (Backup/Restore), recording times (Storage/History).
 // A label is the wall-clock second that a leader recorded for a revision. Each segment (log file) lists spans, which
 // are runs of revisions with the same label. The times in file names only tell a search where to start.
 

@@ -1,5 +1,5 @@
 // ArchiveReplay.swift: rebuilds a database from an archived base (a copy of all pages) and the log that follows it.
-// Belongs here: the order of files and entries, and verifying hashes. Never here: choosing a base (Offline/Archive),
+// Belongs here: the order of files and entries, and verifying hashes. Never here: choosing a base (Backup/Restore),
 // patching pages (Storage's PageReplay).
 
 internal import Etcd

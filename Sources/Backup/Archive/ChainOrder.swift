@@ -1,5 +1,5 @@
 // ChainOrder.swift: which chains (unbroken logs) of a backup archive supersede, or come after, which others.
-// Belongs here: that relation, for writers and restores. Never here: acting on it (Archiver+Chains, Offline/Archive).
+// Belongs here: that relation, for writers and restores. Never here: acting on it (Archiver+Chains, Backup/Restore).
 // Source: Formats.md, "The order of chains". Each base (full copy of the database) lists the other chains that its
 // writer saw, and where they ended. If a listed chain has grown since, it was written concurrently with the base's
 // chain, whatever the clocks say. A timeline is a cluster's history since its bootstrap or restore.

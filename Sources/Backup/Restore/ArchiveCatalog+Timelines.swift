@@ -1,6 +1,6 @@
 // ArchiveCatalog+Timelines.swift: the tree of timelines, and which timeline a command uses.
 // Belongs here: that choice, and failing if it is ambiguous. Never here: finding a point (ArchiveCatalog+Points.swift),
-// the order of two chains (Member/Archive/ChainOrder.swift).
+// the order of two chains (Backup/Archive/ChainOrder.swift).
 
 internal import Etcd
 internal import Member

@@ -1,5 +1,5 @@
 // ArchiveRebuild.swift: rebuilds a database from an archive into a scratch file.
-// Belongs here: choosing a base, where replay stops, error messages. Never here: reading the archive (Member/Archive).
+// Belongs here: choosing a base, where replay stops, error messages. Never here: reading the archive (Backup/Archive).
 
 internal import Formatting
 internal import Glibc

@@ -1,5 +1,5 @@
 // DirectoryArchive.swift: an archive in a local or shared directory.
-// Belongs here: durable writes, leaving free space for the store. Never here: file formats (Member/Archive).
+// Belongs here: durable writes, leaving free space for the store. Never here: file formats (Backup/Archive).
 
 internal import Etcd
 internal import Formatting

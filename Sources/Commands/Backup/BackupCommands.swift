@@ -1,5 +1,5 @@
 // BackupCommands.swift: lists and verifies what a continuous backup can restore.
-// Belongs here: the output and the exit status. Never here: reading the archive (Offline/Archive).
+// Belongs here: the output and the exit status. Never here: reading the archive (Backup/Restore).
 
 internal import Backup
 internal import Etcd

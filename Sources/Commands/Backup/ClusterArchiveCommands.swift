@@ -1,5 +1,5 @@
 // ClusterArchiveCommands.swift: the backup commands that talk to a running cluster.
-// Belongs here: their requests, waiting and output. Never here: reading the archive (Offline/Archive).
+// Belongs here: their requests, waiting and output. Never here: reading the archive (Backup/Restore).
 // Source: pgBackRest's commands "check" and "backup", for the guarantees that they give.
 
 internal import Backup

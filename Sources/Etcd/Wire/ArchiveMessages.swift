@@ -1,5 +1,5 @@
 // ArchiveMessages.swift: the messages of /martletpb.History/Archive, and the archive status that members exchange.
-// Belongs here: fields and their numbers. Never here: handling the messages (Member/Archive).
+// Belongs here: fields and their numbers. Never here: handling the messages (Backup/Archive).
 
 /// Reads or changes the cluster's record of its archive.
 ///

@@ -1,6 +1,6 @@
 // DataDirectory+Diverged.swift: a directory whose store has committed other writes than its peers.
 // Belongs here: the marker file and the advice. Never here: detecting the divergence (Replica.swift,
-// Replica+Corruption.swift, SnapshotFetch.swift).
+// CorruptionMonitor.swift, SnapshotFetch.swift).
 // Why: the evidence disappears once the peers have dropped their log and rewritten the pages in question. A later start
 // would then replace the store with their snapshot. Unlike a superseded member, this one never rejoins automatically,
 // because its data may be the copy to keep.

@@ -1,5 +1,5 @@
 // ForwardCodec.swift: the wire encoding of forwarded requests and their responses.
-// Belongs here: fields and their numbers. Never here: when a request is forwarded (Replica+Forward.swift).
+// Belongs here: fields and their numbers. Never here: when a request is forwarded (Forwarder.swift).
 // Requests use etcd's own messages, so the client codec is reused and a client's bytes are forwarded unchanged. The
 // caller is sent as a user name that the forwarding member has authenticated, never as a token or password.
 //

@@ -1,5 +1,5 @@
 // Entry+Format.swift: the store format of log entries, which determines the releases that may read them.
-// Belongs here: marking and checking entries. Never here: saving and sending them (Replica+Effects.swift, Server).
+// Belongs here: marking and checking entries. Never here: saving and sending them (LogSaver.swift, Server).
 // Why: releases up to 0.5.0 know no formats. They would apply any entry, and serve compressed values without decoding
 // them. But they refuse a log with an unknown kind of entry, so a bit in the kind marks what they must not replay.
 

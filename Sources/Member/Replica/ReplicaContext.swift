@@ -34,8 +34,11 @@ final class ReplicaContext {
 /// A type that owns one piece of the replica's state.
 ///
 /// A part changes only its own state and calls only the parts that its initializer takes. It has no reference to the
-/// `Replica` or the `RaftDriver`, so it cannot step Raft, and no call to it reenters the replica. It returns whatever
-/// must happen next, such as the requests to queue again.
+/// `Replica` or the `RaftDriver`, so it cannot step Raft. It returns whatever must happen next, such as the requests
+/// to queue again.
+///
+/// During slow work, the page store and the executor call the replica to send heartbeats. Those callbacks read `node`
+/// and `Replica.pipeline`, so neither may be in the middle of a mutation when a part uses the store.
 protocol ReplicaPart: AnyObject {
     var context: ReplicaContext { get }
 }

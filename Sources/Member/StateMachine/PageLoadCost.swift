@@ -1,5 +1,5 @@
 // PageLoadCost.swift: estimates, from earlier turns, the cost of reading a page from the database file.
-// Belongs here: the estimate. Never here: measuring turns (Replica+Wake.swift), batches (BatchWork.swift).
+// Belongs here: the estimate. Never here: measuring turns (Replica.swift), batches (BatchWork.swift).
 // Why: a page is a hundred times cheaper if the operating system has cached it, and only timing reveals that.
 
 struct PageLoadCost {

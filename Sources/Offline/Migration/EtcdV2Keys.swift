@@ -1,6 +1,6 @@
 // EtcdV2Keys.swift: the API v2 keys of a stopped etcd member, which are stored outside its database.
 // Belongs here: reading the newest snapshot and the WAL after it, writing the tables. Never here: JSON
-// (EtcdV2Snapshot.swift), executing changes (Member/V2).
+// (EtcdV2Snapshot.swift), executing changes (V2Store).
 // Source: etcd 3.5: member/snap/TERM-INDEX.snap is a snappb.snapshot {1 checksum, 2 data}, its data a raftpb.Snapshot
 // {1 data, 2 metadata {2 index}}, whose data is the tree as JSON. etcd 3.6 removed API v2.
 

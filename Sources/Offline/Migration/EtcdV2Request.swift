@@ -1,5 +1,5 @@
 // EtcdV2Request.swift: decodes an API v2 request from etcd's WAL into a command for the v2 tree.
-// Belongs here: fields and their meaning. Never here: executing it (Member/V2), finding the WAL (EtcdV2Keys.swift).
+// Belongs here: fields and their meaning. Never here: executing it (V2Store), finding the WAL (EtcdV2Keys.swift).
 // Source: etcd 3.5: etcdserver.proto, Request; the first path segment selects the subtree.
 
 internal import Etcd

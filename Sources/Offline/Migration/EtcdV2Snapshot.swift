@@ -1,5 +1,5 @@
 // EtcdV2Snapshot.swift: parses the JSON snapshot of etcd's API v2 tree.
-// Belongs here: converting JSON to rows. Never here: finding the file (EtcdV2Keys.swift), changes (Member/V2).
+// Belongs here: converting JSON to rows. Never here: finding the file (EtcdV2Keys.swift), changes (V2Store).
 // Source: etcd 3.5, v2store: {"Root": node, "CurrentIndex": number, …}; a node has CreatedIndex, ModifiedIndex,
 // ExpireTime, Value, and Children: nodes by name, null for a key.
 

@@ -1,5 +1,5 @@
 // ArchiveThread.swift: the thread that writes the continuous backup, or monitors it while another member writes.
-// Belongs here: clocks, polling, retries, log lines and metrics. Never here: what is written (Member/Archive).
+// Belongs here: clocks, polling, retries, log lines and metrics. Never here: what is written (Backup/Archive).
 
 internal import Backup
 internal import Etcd

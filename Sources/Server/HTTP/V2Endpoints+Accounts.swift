@@ -1,5 +1,5 @@
 // V2Endpoints+Accounts.swift: users and roles over API v2, /v2/auth.
-// Belongs here: paths, methods and headers. Never here: executing requests (Services/V2, Member/V2).
+// Belongs here: paths, methods and headers. Never here: executing requests (Services/V2, V2Store).
 // Source: the responses of etcd 3.5.
 
 internal import Calls

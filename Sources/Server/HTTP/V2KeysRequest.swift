@@ -1,5 +1,5 @@
 // V2KeysRequest.swift: parses a request under /v2/keys.
-// Belongs here: its fields, validated in etcd's order. Never here: execution (Services/V2, Member/V2).
+// Belongs here: its fields, validated in etcd's order. Never here: execution (Services/V2, V2Store).
 // Source: etcd's guide to API v2, and etcd 3.5's responses for cases that the guide omits.
 
 internal import Etcd

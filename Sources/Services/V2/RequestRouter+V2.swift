@@ -1,5 +1,5 @@
 // RequestRouter+V2.swift: API v2 on one event loop; writes go to the leader, and reads are served locally.
-// Belongs here: authorization, routing. Never here: the v2 key tree (Member/V2), parsing HTTP forms (Server/HTTP).
+// Belongs here: authorization, routing. Never here: the v2 key tree (V2Store), parsing HTTP forms (Server/HTTP).
 
 package import Calls
 package import Etcd

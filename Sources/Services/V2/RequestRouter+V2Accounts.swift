@@ -1,5 +1,5 @@
 // RequestRouter+V2Accounts.swift: users and roles of API v2 on one event loop.
-// Belongs here: parsing requests, hashing before forwarding. Never here: which changes are allowed (Member/V2).
+// Belongs here: parsing requests, hashing before forwarding. Never here: which changes are allowed (V2Store).
 // A password never leaves this member: the log and other members see only its hash.
 
 package import Calls

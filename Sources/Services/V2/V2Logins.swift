@@ -1,6 +1,6 @@
 // V2Logins.swift: authenticates API v2 requests.
 // Belongs here: the name and password that v2 clients send with each request. Never here: verifying passwords
-// (Auth/LoginService.swift), permissions (RequestRouter+V2.swift, Member/V2).
+// (Auth/LoginService.swift), permissions (RequestRouter+V2.swift, V2Store).
 // While v3 auth is enabled, the credentials are those of a v3 user; otherwise those of a v2 user.
 
 package import Calls

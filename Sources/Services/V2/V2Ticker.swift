@@ -1,5 +1,5 @@
 // V2Ticker.swift: sends the leader a command to expire API v2 keys when one is due.
-// Belongs here: when to send it. Never here: which keys expire; the leader's clock decides (Member/V2, V2Expiry.swift).
+// Belongs here: when to send it. Never here: which keys expire; the leader's clock decides (V2Store, V2Expiry.swift).
 // One event loop per member polls twice a second, and reads the store only if the applied index has changed.
 
 internal import Etcd

@@ -1,5 +1,5 @@
 // HistoryTruncation.swift: removes the newest revisions from a copy of the database.
-// Belongs here: undoing changes in the key tables. Never here: which revision is wanted (Offline/Archive).
+// Belongs here: undoing changes in the key tables. Never here: which revision is wanted (Backup/Restore).
 // Why: a log entry holds many revisions, so replaying the log may overshoot the revision that a restore wants.
 
 /// Rolls a database back to an uncompacted revision.

@@ -1,6 +1,6 @@
 // PageReplay.swift: applies log entries to a plain database file, for a restore.
 // Belongs here: patching pages in bounded memory, and the hash of the result. Never here: the archive's files
-// (Member/Archive), applying entries to a live store (Pages/PageStore+Apply.swift).
+// (Backup/Archive), applying entries to a live store (Pages/PageStore+Apply.swift).
 // The file may start as a fuzzy copy, whose pages were read at different times. Entries overwrite bytes regardless of
 // their old content, so the file is exact once all entries written during the copy are applied. The file's hash is
 // meaningful only from then on, and only the caller knows when that is.

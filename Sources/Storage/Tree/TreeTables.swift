@@ -1,5 +1,5 @@
 // TreeTables.swift: stores the nodes and recent events of etcd's API v2 tree as rows.
-// Belongs here: the tables and their SQL statements. Never here: request semantics (Member/V2).
+// Belongs here: the tables and their SQL statements. Never here: request semantics (V2Store).
 // Nodes are keyed by their parent directory's ID, so a directory's children are a contiguous range of the table. The
 // tables are created on first use, so a store that never used API v2 has none.
 
