@@ -7,7 +7,8 @@
 # this where no namespace can be made, as in many containers.
 set -euo pipefail
 apart=(unshare --net --mount)
-prepare='mount -t tmpfs tmpfs /run; ip link set lo up'
+# Every server fills WAL segments of 64 MiB. Huge pages halve the cost of that, but not every kernel has them.
+prepare='mount -t tmpfs -o huge=within_size tmpfs /run 2>/dev/null || mount -t tmpfs tmpfs /run; ip link set lo up'
 if [ "$(id -u)" != 0 ]; then
   apart+=(--map-root-user)
 elif ! "${apart[@]}" sh -euc "$prepare" 2>/dev/null; then
