@@ -195,7 +195,7 @@ unit-run:
 	MARTLET_PLANT=1 $(UNIT) --filter OperatorModelTests/plantedBugs
 	MARTLET_PLANT=1 $(UNIT) --filter StandbySimulationTests/plantedBugs
 
-# Every test runs once. Those that assert a wall-clock limit run last and serially, because a process that shares two
+# Every test runs once. Those that assert a wall-clock limit run separately and serially, because a process that shares two
 # cores with seven other tests can miss any limit.
 conformance: conformance-ready
 	@$(MAKE) --no-print-directory --keep-going -j1 conformance-parallel conformance-timed

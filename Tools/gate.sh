@@ -8,9 +8,9 @@ rm -rf "$LOGS"
 mkdir -p "$LOGS"
 
 # A subshell, so that `time` counts no other stage's processes.
-stage() ( # TARGET [NICENESS]
+stage() ( # TARGET [WRAPPER...]
   TIMEFORMAT="$1 $SECONDS %0R %0U %0S"
-  { time nice -n "${2:-0}" make --no-print-directory "$1" 2>&3 3>&-; } 3>&2 2>>"$LOGS/stages"
+  { time "${@:2}" make --no-print-directory "$1" 2>&3 3>&-; } 3>&2 2>>"$LOGS/stages"
 )
 
 report_stages() {
@@ -40,25 +40,27 @@ swift package resolve
 # could leave a package half installed.
 if [ "$(id -u)" = 0 ] || sudo -n true 2>/dev/null; then stage conformance-tools >/dev/null 2>&1 & fi
 
-# A whole-module build often uses only one core, so the release build runs at low priority beside the unit tests. It has
-# its own process group, so that it can be stopped if an earlier stage fails.
+# A whole-module build often uses only one core, and the timed tests mostly wait. The unit tests are therefore built
+# beside both, with the scheduling policy SCHED_IDLE, which yields the processor to any other process at once. That
+# build has its own process group, so that it can be stopped if another stage fails.
 set -m
-stage testbed 15 </dev/null >/dev/null 2>&1 &
-release=$!
+stage unit-build chrt --idle 0 </dev/null >"$LOGS/unit-build" 2>&1 &
+unit_build=$!
 set +m
-trap '[ -z "$release" ] || kill -- "-$release" 2>/dev/null || true; report_stages' EXIT
+trap '[ -z "$unit_build" ] || kill -- "-$unit_build" 2>/dev/null || true; report_stages' EXIT
 
 stage lint
-stage unit-build
-unit=0
-stage unit-run 15 >"$LOGS/unit" 2>&1 || unit=$?
-wait "$release" || true
-release=
-
-# This repeats the two background stages, and so shows their errors.
-stage conformance-ready
+stage testbed
+# This waits for the installation, or repeats it and so shows its errors.
+make --no-print-directory conformance-tools
 conformance=0
-stage conformance-parallel || conformance=$?
 stage conformance-timed || conformance=$?
+
+unit=0
+wait "$unit_build" || unit=$?
+unit_build=
+[ $unit = 0 ] || { cat "$LOGS/unit-build"; exit $unit; }
+stage unit-run >"$LOGS/unit" 2>&1 || unit=$?
+stage conformance-parallel || conformance=$?
 report_unit_tests $unit
 [ $unit$conformance = 00 ]
