@@ -18,8 +18,8 @@ internal import Synchronization
 
 /// One member's Raft node and store, and the processing of requests between them.
 ///
-/// The replica orders the steps of a turn, steps Raft, and moves requests through its queues. All other state belongs to
-/// a `ReplicaPart`, and changes only through that part's methods.
+/// The replica orders the steps of a turn, steps Raft, and moves requests through its queues. All other state belongs
+/// to a `ReplicaPart`, and changes only through that part's methods.
 ///
 /// Confined to the replica loop: one thread, or the simulator.
 package final class Replica: ReplicaPart {
