@@ -190,10 +190,7 @@ unit-build: setup
 
 # Runs the test binary directly, because `swift test` would need the build flags again.
 unit-run:
-	$(UNIT)
-	MARTLET_PLANT=1 $(UNIT) --filter HarnessExampleTests
-	MARTLET_PLANT=1 $(UNIT) --filter OperatorModelTests/plantedBugs
-	MARTLET_PLANT=1 $(UNIT) --filter StandbySimulationTests/plantedBugs
+	@Tools/unit.sh $(firstword $(UNIT))
 
 # Every test runs once. Those that assert a wall-clock limit run separately and serially, because a process that shares two
 # cores with seven other tests can miss any limit.

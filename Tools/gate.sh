@@ -21,19 +21,6 @@ report_stages() {
     END { printf "%-22s %9s %7d s %7d s\n", "total", "", total, cpu }'
 }
 
-report_unit_tests() { # STATUS
-  if [ "$1" != 0 ]; then
-    cat "$LOGS/unit"
-    echo 'The unit tests that failed:'
-    grep '✘.* recorded' "$LOGS/unit" || echo 'a whole process; see above'
-    return
-  fi
-  echo 'The slowest unit tests:'
-  sed -En '/Test run with/d; s/^✔ Test (.*) passed after ([0-9]+\.[0-9])[0-9]* seconds\.$/\2 s  \1/p' "$LOGS/unit" |
-    sort -rn | sed -n 1,15p
-  grep 'Test run with' "$LOGS/unit"
-}
-
 swift package resolve
 
 # Installing the tools mostly waits, so it starts at once unless sudo needs a password. It is never interrupted, which
@@ -62,5 +49,5 @@ unit_build=
 [ $unit = 0 ] || { cat "$LOGS/unit-build"; exit $unit; }
 stage unit-run >"$LOGS/unit" 2>&1 || unit=$?
 stage conformance-parallel || conformance=$?
-report_unit_tests $unit
+cat "$LOGS/unit"
 [ $unit$conformance = 00 ]
