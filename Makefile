@@ -218,7 +218,8 @@ test: setup setup-python
 TESTED_MODULES = $(sort Fuzz $(patsubst Tests/%Tests,%,$(wildcard Tests/*Tests)))
 test-module: setup
 	$(if $(filter $(TESTED_MODULES),$(MODULE)),,$(error MODULE must be one of: $(TESTED_MODULES)))
-	MARTLET_MODULES=$(MODULE) swift build --build-tests $(INCREMENTAL)
+	MARTLET_MODULES=$(MODULE) MARTLET_TEST_INDEX="$$(swift build --show-bin-path $(INCREMENTAL))/index/store" \
+	    swift build --build-tests $(INCREMENTAL)
 	$(subst .build-unit,.build-dev,$(UNIT)) $(if $(FILTER),--filter '$(FILTER)')
 
 test-file: setup setup-python conformance-tools

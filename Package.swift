@@ -330,6 +330,20 @@ if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
     }
 }
 
+// The disk of the tests copies whole log segments byte by byte unless it is optimized, and it rarely changes.
+if Context.environment["MARTLET_MODULES"] != nil {
+    let disk = package.targets.first { $0.name == "TestSupport" }
+    disk?.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
+}
+
+// `make test-module` does not index the product, but SwiftPM's test discovery fails without an index of the tests.
+if let index = Context.environment["MARTLET_TEST_INDEX"] {
+    for target in package.targets where target.type == .test {
+        target.swiftSettings?.append(
+            .unsafeFlags(["-index-store-path", index, "-index-ignore-system-modules"]))
+    }
+}
+
 // SwiftPM builds all test targets, whatever the filter. MARTLET_MODULES=Raft,Storage keeps only the tests of these
 // modules, and the targets that they need.
 if let modules = Context.environment["MARTLET_MODULES"] {
