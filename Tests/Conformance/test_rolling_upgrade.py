@@ -128,8 +128,9 @@ def test_an_archive_is_continued_by_both_releases_and_restores_at_every_point(ol
 
         def write_on(leader):
             cluster.wait_agreed(cluster.members)
-            cluster.hand_over(leader)
+            # A new leader does not continue a chain that has no base yet.
             wait_until(lambda: windows(tmp_path), "a base")
+            cluster.hand_over(leader)
             next_second()
             value = b"%d" % len(points)
             revision = cluster.client(leader).put(b"/a", value).header.revision
