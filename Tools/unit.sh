@@ -23,11 +23,11 @@ export -f run
 modules=$("$BINARY" --testing-library swift-testing --list-tests | cut -d. -f1 | sort | uniq -c | sort -rn)
 status=0
 {
-  awk '{ print $2, "^" $2 "[.]" }' <<<"$modules"
-  # A planted bug affects its whole process.
+  # A planted bug affects its whole process. These searches are long, so they must not start last.
   echo planted-archive OperatorModelTests/plantedBugs MARTLET_PLANT=1
   echo planted-standby StandbySimulationTests/plantedBugs MARTLET_PLANT=1
   echo planted-harness HarnessExampleTests MARTLET_PLANT=1
+  awk '{ print $2, "^" $2 "[.]" }' <<<"$modules"
 } | xargs -L 1 -P $(($(nproc) + 1)) bash -c 'run "$@"' bash || status=1
 
 echo 'The slowest unit tests:'
