@@ -330,12 +330,6 @@ if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
     }
 }
 
-// The disk of the tests copies whole log segments byte by byte unless it is optimized, and it rarely changes.
-if Context.environment["MARTLET_MODULES"] != nil {
-    let disk = package.targets.first { $0.name == "TestSupport" }
-    disk?.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
-}
-
 // `make test-module` does not index the product, but SwiftPM's test discovery fails without an index of the tests.
 if let index = Context.environment["MARTLET_TEST_INDEX"] {
     for target in package.targets where target.type == .test {
@@ -356,6 +350,10 @@ if let modules = Context.environment["MARTLET_MODULES"] {
     }
     package.products = []
     package.targets.removeAll { !kept.contains($0.name) }
+
+    // The disk of the tests copies whole log segments byte by byte unless it is optimized, and it rarely changes.
+    let disk = package.targets.first { $0.name == "TestSupport" }
+    disk?.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
 }
 
 // `make races` leaves out the programs and tests that have only one thread.
