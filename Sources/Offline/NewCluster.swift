@@ -50,6 +50,7 @@ package struct NewCluster: Equatable {
         try meta.set(.clusterID, to: Int64(bitPattern: identity.clusterID))
         try meta.remove(.incarnation)
         try meta.remove(.timelineSeed)
+        try meta.remove(.historyStamps)
         // A standby's data becomes an ordinary cluster.
         try meta.remove(.standby)
         // The desired replica count was set for the old cluster only.

@@ -9,8 +9,8 @@ from __future__ import annotations
 import random
 import shutil
 import subprocess
-import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -52,9 +52,9 @@ def lost_keys(client: Client) -> dict[bytes, bytes]:
     return {item.key: item.value for item in client.wait_ready().prefix(b"lost/").kvs}
 
 
-@pytest.fixture
-def reverted(tmp_path: Path) -> Iterator[Cluster]:
-    """Two members run on older disks, normally in the same term as the third, which has LOST only in its log."""
+@contextmanager
+def reverted_after(write: Callable[[Client, bytes], object], tmp_path: Path) -> Iterator[Cluster]:
+    """Two members run on older disks, normally in the same term as the third, which has the writes only in its log."""
     with Cluster(3, flags=("--martlet-log-retention-bytes=0",)) as cluster:
         *older, newer = cluster.members
         cluster.client(0).put(b"common", b"v")
@@ -64,11 +64,12 @@ def reverted(tmp_path: Path) -> Iterator[Cluster]:
         for member in older:
             shutil.copytree(member.data_dir, tmp_path / member.name, symlinks=True)
         client = start_all(cluster, cluster.members)
-        for key, value in LOST.items():
-            client.put(key, value)
+        cluster.check_same()
+        for key in LOST:
+            write(client, key)
         # With another follower down, the third member must persist its whole log for a write to commit.
         cluster.members[cluster.follower()].kill()
-        cluster.client(cluster.leader()).put(b"common", b"last")
+        write(cluster.client(cluster.leader()), b"last")
         term = cluster.client(newer).status().raftTerm
         for member in cluster.members:
             member.kill()
@@ -77,6 +78,12 @@ def reverted(tmp_path: Path) -> Iterator[Cluster]:
             shutil.copytree(tmp_path / member.name, member.data_dir, symlinks=True)
         start_all(cluster, older)
         raise_term(cluster, term)
+        yield cluster
+
+
+@pytest.fixture
+def reverted(tmp_path: Path) -> Iterator[Cluster]:
+    with reverted_after(lambda client, key: client.put(key, b"v"), tmp_path) as cluster:
         yield cluster
 
 
@@ -131,33 +138,32 @@ def test_entries_of_a_higher_term_do_not_replace_it(reverted: Cluster, tmp_path:
     check_stops_and_keeps(reverted.members[2].start(wait=False), tmp_path)
 
 
-def step_clocks(cluster: Cluster, members: list[Member], folder: Path) -> None:
-    """Sets their clocks ahead, as on VMs that resume. The next revisions then get no time."""
-    library, source = folder / "wrong_clock.so", Path(__file__).with_name("wrong_clock.c")
-    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library, source], check=True)
-    for member in members:
-        member.stop()
-        member.environment = {"LD_PRELOAD": str(library), "WRONG_CLOCK": str(folder / "shift")}
-    start_all(cluster, members)
-    (folder / "shift").write_text("600")
-
-
-@pytest.mark.parametrize("clocks", ["steady", "stepped"])
-def test_a_snapshot_does_not_replace_it(reverted: Cluster, tmp_path: Path, clocks: str) -> None:
-    *older, newer = reverted.members
-    time.sleep(1)  # Revisions have their times in whole seconds.
-    if clocks == "stepped":
-        step_clocks(reverted, older, tmp_path)
-    write_others(reverted, 2 * len(LOST))
+def start_behind_the_log(cluster: Cluster) -> Member:
+    """Starts the third member once the others can send it only a snapshot."""
+    *older, newer = cluster.members
     segments = [min((member.data_dir / "log").glob("*.wal")) for member in older]
     for number in range(SEGMENT_MEBIBYTES + 2):
-        reverted.client(0).put(b"large", random.Random(number).randbytes(1 << 20))
-    reverted.client(0).compact(reverted.client(0).revision())
+        cluster.client(0).put(b"large", random.Random(number).randbytes(1 << 20))
+    cluster.client(0).compact(cluster.client(0).revision())
     wait_until(lambda: not any(segment.exists() for segment in segments), "a checkpoint releases the first segment")
     # The restart drops the entries that the leader still has in memory.
     for member in older:
         member.stop()
-    start_all(reverted, older)
+    start_all(cluster, older)
     newer.start(wait=False)
     wait_until(lambda: "fetching a snapshot" in newer.log(), "the member fetches a snapshot")
-    check_stops_and_keeps(newer, tmp_path)
+    return newer
+
+
+def test_a_snapshot_does_not_replace_it(reverted: Cluster, tmp_path: Path) -> None:
+    write_others(reverted, 2 * len(LOST))
+    check_stops_and_keeps(start_behind_the_log(reverted), tmp_path)
+
+
+def test_a_snapshot_does_not_replace_writes_without_a_revision(tmp_path: Path) -> None:
+    with reverted_after(lambda client, _: client.grant(3600), tmp_path) as cluster:
+        for _ in range(2 * len(LOST)):
+            cluster.client(0).grant(3600)
+        newer = start_behind_the_log(cluster)
+        assert newer.wait_exit(60) == 1
+        assert CAUSE in newer.log()

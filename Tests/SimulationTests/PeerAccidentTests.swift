@@ -12,15 +12,19 @@ import Testing
 /// An operator's accident.
 enum PeerAccident: CaseIterable {
     case lostFirstDisk, firstMemberSetBack, staleMember, clone, oldImage, olderMajority
-    case secondMigration
+    case olderMajoritySnapshot, secondMigration
 }
 
 extension Drill {
     /// The rule that the accident breaks; nil if all hold.
     static func run(_ accident: PeerAccident, seed: UInt64) throws -> String? {
         let beginsAlone = [.lostFirstDisk, .firstMemberSetBack, .staleMember].contains(accident)
-        // A snapshot need not reveal that a few writes differ, so the leader keeps its log.
-        let settings = accident == .olderMajority ? "log retention=64M" : ""
+        let settings =
+            switch accident {
+            case .olderMajority: "log retention=64M"
+            case .olderMajoritySnapshot: "log retention=0"
+            default: ""
+            }
         let drill = try Drill(members: beginsAlone ? 1 : 3, seed: seed, settings: settings)
         defer { drill.world.release() }
         do {
@@ -30,7 +34,8 @@ extension Drill {
             case .staleMember: try drill.startStaleMember()
             case .clone: try drill.startClone()
             case .oldImage: try drill.restoreOldImage()
-            case .olderMajority: try drill.revertMajority()
+            case .olderMajority: try drill.revertMajority(dropsLog: false)
+            case .olderMajoritySnapshot: try drill.revertMajority(dropsLog: true)
             case .secondMigration: try drill.migrateAgain()
             }
         } catch let broken as Broken {
@@ -123,24 +128,41 @@ extension Drill {
     }
 
     /// Two members return on older disks and commit other writes, and then the only member with the lost ones starts.
-    private func revertMajority() throws {
+    private func revertMajority(dropsLog: Bool) throws {
         let (newer, first, second) = try three()
         for node in world.nodes { world.end(node, .killed) }
         let (firstImage, secondImage) = (try image(of: first), try image(of: second))
         for node in world.nodes { world.start(node) }
         for _ in 0..<5 { try prepare("the first history", writes(newer)) }
         pass(.seconds(1))
+        let last = try #require(newer.process).replica.node.last.index
         world.end(newer, .killed)
         try restore(firstImage, on: first)
         try restore(secondImage, on: second)
         for node in [first, second] { world.start(node) }
         for _ in 0..<20 { try prepare("the second history", writes(first)) }
+        if dropsLog { try dropLog(through: last.next, on: [first, second]) }
         world.start(newer)
         // If the newer member has the higher term, it may be elected, and then the others stop.
         try demand("both histories are kept", reaches { world.nodes.contains { $0.isSuperseded } })
         pass(.seconds(5))
         try demand(
             "it stays down", world.nodes.allSatisfy { !$0.isSuperseded || $0.process == nil })
+    }
+
+    /// Writes until the members have released a log entry, and restarts them, so that it is not in memory either.
+    private func dropLog(through index: LogIndex, on nodes: [SimulatedNode]) throws {
+        func isDropped() -> Bool {
+            nodes.allSatisfy { $0.process?.store.log.firstIndex ?? 0 > index.rawValue }
+        }
+        for _ in 0..<5000 where !isDropped() {
+            try prepare("the log grows", writes(nodes[0]))
+            pass(.milliseconds(20))
+        }
+        try prepare("the log is released", isDropped())
+        for node in nodes { world.end(node, .killed) }
+        for node in nodes { world.start(node) }
+        try prepare("the majority serves", writes(nodes[0]))
     }
 
     /// Two members are rolled back, etcd commits more on them, and they migrate again beside the third one's old store.
@@ -210,6 +232,7 @@ struct PeerAccidentTests {
                 case .lostEntriesUnnoticed: (.oldImage, "the leader reports the loss")
                 case .lostEntriesVote: (.oldImage, "no leader lacks committed entries")
                 case .otherHistoryOverwritten: (.olderMajority, "both histories are kept")
+                case .absentMemberStamped: (.olderMajoritySnapshot, "both histories are kept")
                 case .outdatedPagesAccepted: (.secondMigration, "etcd's writes are kept")
                 }
             let isFound = try PeerBug.$planted.withValue(bug) {

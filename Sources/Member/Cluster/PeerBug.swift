@@ -16,6 +16,8 @@
         case lostEntriesVote
         /// A database that differs from the leader's is replaced, although it has committed writes of its own.
         case otherHistoryOverwritten
+        /// A leader advances the history stamp of a member that acknowledges nothing.
+        case absentMemberStamped
         /// A migration from etcd continues with converted data that lacks entries which etcd has committed since.
         case outdatedPagesAccepted
 

@@ -14,10 +14,12 @@ struct Tip {
     let begin: Statement
     let commit: Statement
     let executor: Executor
+    let stamps: StampSchedule
 
-    init(connection: Connection, executor: Executor) {
+    init(connection: Connection, executor: Executor, stamps: StampSchedule) {
         self.connection = connection
         self.executor = executor
+        self.stamps = stamps
         begin = connection.statement("BEGIN IMMEDIATE")
         commit = connection.statement("COMMIT")
     }

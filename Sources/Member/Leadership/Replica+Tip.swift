@@ -48,7 +48,9 @@ extension Replica {
             resources.diskSpace.isAnyNearlyFull(of: $0)
         }
         executor.leases.use(status.sharedLeases)
-        leadership?.tip = Tip(connection: connection, executor: executor)
+        leadership?.tip = Tip(
+            connection: connection, executor: executor,
+            stamps: StampSchedule(context, connection: connection))
         status.alarmKinds = executor.alarmRegistry.kinds
         // A full disk raised the alarm earlier; check again, because there may be space now.
         if try executor.alarmRegistry.isRaisedByDisk() {

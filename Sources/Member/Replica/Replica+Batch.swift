@@ -49,7 +49,7 @@ extension Replica {
                 : background.takeDue(
                     now: now, executor: tip.executor, bytesInUse: status.bytesInUse,
                     isLogSpaceLow: DiskSpaceMonitor.isLow(logSpace))
-            guard !chunk.isEmpty || !due.isEmpty else { return }
+            guard !chunk.isEmpty || !due.isEmpty || needsStampBatch(on: tip) else { return }
             pipeline.begin(now: now)
             let hadQuotaAlarm = tip.executor.hasQuotaAlarm
             let began = output.turnMilliseconds.total
@@ -67,6 +67,12 @@ extension Replica {
             // starts the next batch; if no batch is in flight, a timer does (see `isWaiting`).
             if tip.executor.isBatchLong || mustPause { return }
         }
+    }
+
+    /// Whether the history stamps need a batch of their own; the last space on a disk is reserved for deletions.
+    private func needsStampBatch(on tip: Tip) -> Bool {
+        tip.stamps.needsBatch(for: tip.executor.members) && !resources.diskSpace.isFull
+            && !DiskSpaceMonitor.isLow(log.space)
     }
 
     /// Reports that the quota is nearly reached, reached, or no longer reached.
@@ -163,6 +169,7 @@ extension Replica {
     private func commit(_ tip: Tip) throws(StorageError) -> EncodedBatch? {
         let executor = tip.executor
         try writer.recordTimes(of: executor)
+        try tip.stamps.endBatch(for: executor.members)
         try tip.commit.run()
         if background.takeFreelistOrderingRequest() {
             try pages.orderFreelist(count: SpaceReclamation.orderedPages, beneath: tip.connection)

@@ -103,24 +103,27 @@ package final class SnapshotFetch {
             if PeerBug.otherHistoryOverwritten.isPlanted { return try staging.finish() }
         #endif
         let store = LoopStore(pages: pages) { _ in }
-        let hasHistory = try store.incarnation() != 0
-        var mark: HistoryMark?
+        guard try store.incarnation() != 0 else { return try staging.finish() }
+        let own = try intactStamps(in: store)
         do throws(StorageError) {
-            if hasHistory {
-                mark = try store.read { (reader, _) throws(StorageError) in
-                    try HistoryMark(on: reader.connection)
-                }
-            }
-        } catch {
-            // The snapshot may be the repair of those very pages; then only the pages' hashes are compared.
-        }
-        do throws(StorageError) {
-            return try staging.finish(continuing: hasHistory ? pages : nil) {
-                mark?.isContradicted(by: $0) ?? false
+            return try staging.finish(continuing: pages) { (snapshot) throws(StorageError) in
+                try own?.isContradicted(by: HistoryStamps(storedOn: snapshot)) ?? false
             }
         } catch {
             if case .logDivergence = error { notify(.logFailed(error)) }
             throw error
+        }
+    }
+
+    /// Nil if their pages are corrupt, because the snapshot may be the repair of those very pages.
+    private func intactStamps(in store: LoopStore) throws(StorageError) -> HistoryStamps? {
+        do throws(StorageError) {
+            return try store.read { (reader, _) throws(StorageError) in
+                try HistoryStamps(storedOn: reader.connection)
+            }
+        } catch {
+            guard Corruption(error) != nil else { throw error }
+            return nil
         }
     }
 

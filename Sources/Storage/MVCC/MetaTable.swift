@@ -27,6 +27,8 @@ public struct MetaTable {
         case clusterID = "cluster"
         /// The cluster's random incarnation, as a bit pattern; absent until a migration or the first leader chooses it.
         case incarnation
+        /// What shows each member that a snapshot continues its history; encoded by the server.
+        case historyStamps = "history_stamps"
         /// The Raft index at which this cluster continued etcd's log after an in-place migration; absent otherwise.
         case migratedIndex = "migrated_index"
         /// The Raft term at `migratedIndex`.

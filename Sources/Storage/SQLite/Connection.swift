@@ -63,6 +63,9 @@ public final class Connection {
         set { slot?.pointee.isOverdue = newValue }
     }
 
+    /// Counts the rows that this connection has inserted, updated or deleted; it wraps around.
+    package var changeCounter: Int32 { sqlite3_total_changes(handle) }
+
     /// The number of page accesses (cache hits and misses) since the last call; a table scan accesses each page once.
     func takePageVisits() -> Int {
         take(SQLITE_DBSTATUS_CACHE_HIT) + take(SQLITE_DBSTATUS_CACHE_MISS)

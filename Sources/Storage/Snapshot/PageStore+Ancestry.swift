@@ -8,9 +8,10 @@ extension PageStore {
     ///
     /// The pages show nothing if the sender has since rewritten all those in which the two histories differed.
     /// - Parameter contradicts: looks for further evidence in the snapshot's tables.
-    /// - Throws: `recovering` or `queueFull` if the committed state cannot be pinned.
+    /// - Throws: `recovering` or `queueFull` if the committed state cannot be pinned, and the errors of `contradicts`.
     func contradictedIndex(
-        by snapshot: StoreState, _ staged: StagedPages, _ contradicts: (Connection) -> Bool
+        by snapshot: StoreState, _ staged: StagedPages,
+        _ contradicts: (Connection) throws(StorageError) -> Bool
     ) throws(StorageError) -> UInt64? {
         let (slot, own) = try pinForCopy()
         defer { unpinCopy(slot) }
@@ -34,7 +35,7 @@ extension PageStore {
             defer { self.readers.leave(slot) }
             _ = try self.copyChecked(page, at: own.index, to: output)
         }
-        return contradicts(try ReadOnlyVFS.connect(to: pages)) ? own.index : nil
+        return try contradicts(ReadOnlyVFS.connect(to: pages)) ? own.index : nil
     }
 }
 

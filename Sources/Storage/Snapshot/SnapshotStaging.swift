@@ -286,7 +286,8 @@ public final class SnapshotStaging {
     ///   - `disk` as in `save`, or if a file cannot be read. Also `disk` if the database has no space to grow, in which
     ///     case the snapshot is dropped.
     public func finish(
-        continuing store: PageStore? = nil, contradicts: (Connection) -> Bool = { _ in false }
+        continuing store: PageStore? = nil,
+        contradicts: (Connection) throws(StorageError) -> Bool = { _ in false }
     ) throws(StorageError) -> StoreState {
         let state = try current()
         switch try verify(state) {
