@@ -29,7 +29,9 @@ import Testing
         }
     }
 
-    @Test("backup: after a wrong clock the newest one stays, and those of the future go first")
+    @Test(
+        "backup: after a clock error the newest backup is kept, and future-dated ones are deleted first"
+    )
     func wrongClock() {
         func made(_ seconds: Int64) -> BackupName {
             BackupName(

@@ -34,7 +34,7 @@ final class ModelCluster {
         }
     }
 
-    /// What one start of a member has.
+    /// The state of one member process.
     struct Process {
         let archiver: Archiver?
         var monitor: ArchiveMonitor
@@ -131,7 +131,7 @@ final class ModelCluster {
         do throws(ArchiveError) {
             try archiver.confirmEnd(at: moment(of: member))
         } catch {
-            // The place is full, or unmounted.
+            // The backup volume is full, or unmounted.
             return
         }
     }

@@ -94,7 +94,7 @@ extension OperatorModel {
                 throw ModelFailure(
                     "member \(member) reports a lag, although the archive is complete")
             }
-            // A member that keeps its own chain cannot tell after a restart that the place has changed.
+            // A member that keeps its own chain cannot tell after a restart that the backup volume has changed.
             let hasGap =
                 place.underlying != nil && (production.gapCount > gapsAtMountChange || isPerMember)
             guard !isArchived, !isLagging, !hasGap else { continue }

@@ -33,9 +33,9 @@ final class OperatorModel {
     private(set) var isCopyUnnoticed = false
     /// Whether the members that could have noticed a copy were restarted first, so that it looks like a rollback.
     private(set) var hasCopyAsRollback = false
-    /// Whether the place was full after several jumps of the clock, which retention does not guard against.
+    /// Whether the backup volume was full after several jumps of the clock, which retention does not guard against.
     private(set) var mayRetentionBeShort = false
-    /// Production's gaps when the place was last mounted, or unmounted.
+    /// Production's gaps when the backup volume was last mounted, or unmounted.
     private(set) var gapsAtMountChange = 0
     var generator: SeededGenerator
     /// How many commands have returned a state, by the kind of their point.
@@ -249,7 +249,7 @@ final class OperatorModel {
         try builder.finish(cluster.stored, seed: generator.next())
     }
 
-    // MARK: the place
+    // MARK: the backup volume
 
     var isArchiving: Bool {
         let writers = isPerMember ? production.processes : [production.processes[production.leader]]

@@ -47,7 +47,7 @@ import Testing
         #expect(readError(file) == .corrupt(page: 5, reason: "it is referenced twice in the tree"))
     }
 
-    @Test("corruption: a tree without end is refused at a depth that no file has")
+    @Test("corruption: a tree that exceeds the maximum depth is refused")
     func depth() {
         let pages = (UInt64(4)..<104).map { (id: UInt64) in
             BoltFiles.branch(id: id, [([1], id + 1)])
@@ -145,7 +145,7 @@ import Testing
                 .contains("do not fit"))
     }
 
-    @Test("corruption: of two meta pages one suffices, and the newer one counts")
+    @Test("corruption: one valid meta page suffices, and the newer one wins")
     func metas() throws {
         let good = try Self.sample()
         let expected = try BoltFiles.read(good)
@@ -166,7 +166,7 @@ import Testing
         #expect(try BoltDatabase(good).metaCorruption == nil)
     }
 
-    @Test("corruption: a file that is cut anywhere is refused")
+    @Test("corruption: a file that is truncated anywhere is refused")
     func cut() throws {
         let good = try Self.sample()
         for size in stride(from: 0, to: good.bytes.count, by: 1_000) {
@@ -193,7 +193,7 @@ import Testing
                 #expect(error is BoltError)
             }
         }
-        // What was not seen lies in no page, or behind the last element of one.
+        // An undetected flip is outside all pages, or after a page's last element.
         #expect(unseen < good.bytes.count / 41)
         #expect(!values.isEmpty)
     }

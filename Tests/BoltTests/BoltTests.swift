@@ -30,7 +30,7 @@ import Testing
         #expect(try BoltFiles.read(file) == ["key": pairs])
     }
 
-    @Test("bbolt: long keys make branches of few children, two at least")
+    @Test("bbolt: with long keys a branch page still has at least two children")
     func longKeys() throws {
         let pairs = (0..<300).map { number in
             BoltPair(
@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    @Test("bbolt: a bucket that lies within another page is read")
+    @Test("bbolt: an inline bucket is read")
     func inline() throws {
         let pairs = BoltFiles.pairs(5)
         #expect(try BoltFiles.read(BoltFiles.inline(pairs)) == ["b": pairs])

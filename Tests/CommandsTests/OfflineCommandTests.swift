@@ -1,4 +1,4 @@
-// OfflineCommandTests.swift: words of commands, forms of results, names of backups.
+// OfflineCommandTests.swift: command arguments, output formats and backup names.
 // Belongs here: what needs no files. Never here: running commands (Tests/Conformance).
 
 import Formatting
@@ -23,7 +23,7 @@ import Testing
         }
     }
 
-    @Test("command: it is found by its words; flags alone are the server's")
+    @Test("command: leading arguments select the subcommand; anything else goes to the server")
     func named() throws {
         guard
             case .run(let command, let rest) = try Command.request([
@@ -43,7 +43,7 @@ import Testing
         #expect(reason { _ = try Command.request(["snapshot"]) }.contains("snapshot status FILE"))
     }
 
-    @Test("command: its flags are read in every notation of Go's")
+    @Test("command: flags are parsed in every notation that Go accepts")
     func flags() throws {
         let form = RestoreCommand.command.spec
         let flags = try CommandFlags(
@@ -60,7 +60,7 @@ import Testing
         #expect(flags.isGiven("name") && !flags.isGiven("data-dir"))
     }
 
-    @Test("command: a cluster with TLS is persisted without its certificates")
+    @Test("command: https peer URLs are accepted without certificate flags")
     func tlsCluster() throws {
         let url = "https://10.0.0.1:2380"
         for command in [RestoreCommand.command, ImportCommand.command, RecoverCommand.command] {
@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    @Test("command: words that do not fit are refused, and the refusal names them")
+    @Test("command: invalid arguments are refused, and the error names them")
     func refused() {
         let form = RestoreCommand.command.spec
         let cases: [([String], String)] = [

@@ -12,7 +12,7 @@ import Testing
 @testable import Offline
 
 @Suite struct RecoveryTests {
-    /// A data directory on the disk; it goes with this object.
+    /// A data directory on disk, deleted when this object is released.
     private final class Directory {
         let path = NSTemporaryDirectory() + "martlet-\(UUID().uuidString.prefix(8))"
 
@@ -56,14 +56,14 @@ import Testing
         }
     }
 
-    @Test("recover: a removed member does not become the one that stayed")
+    @Test("recover: the directory of a removed member is refused")
     func removed() throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 7))
         let error = #expect(throws: CommandError.self) { _ = try directory.recovery() }
         #expect(error?.description.contains("it was removed") == true)
     }
 
-    @Test("recover: a recovery that was interrupted is known by the cluster in its tables")
+    @Test("recover: an interrupted recovery is detected by the cluster ID in its tables")
     func interrupted() throws {
         let directory = try Directory(of: Identity(clusterID: 1, memberID: 7))
         #expect(try directory.recovery().isInterrupted)
@@ -71,9 +71,9 @@ import Testing
         #expect(try !whole.recovery().isInterrupted)
     }
 
-    // Without a word, revisions are used again though the command line has --bump-revision.
+    // Otherwise revisions are silently reused despite --bump-revision.
     @Test(
-        "recover: flags that the end of an interrupted recovery does not apply are named by an error",
+        "recover: resuming an interrupted recovery reports the ignored flags as an error",
         arguments: [
             [], ["name=m3", "initial-advertise-peer-urls=http://h:3"],
             ["bump-revision=5", "mark-compacted"], ["bump-revision=0"],
@@ -106,7 +106,7 @@ import Testing
         #expect(error?.description.contains("its identity file is missing") == true)
     }
 
-    @Test("database: that of a stopped member is taken alone, and the member kept from starting")
+    @Test("database: a stopped member's file is locked, which keeps the member from starting")
     func databaseAlone() throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))
         let database = directory.path + "/db"
@@ -126,7 +126,7 @@ import Testing
 
     // Every new leader leaves one in the log: without this, the file is refused for it though it has everything.
     @Test(
-        "database: that of a member is taken if its log has only a new leader's empty entry more",
+        "database: a member's file is accepted if it lacks only a new leader's empty entry",
         arguments: [false, true])
     func databaseBehindEmptyEntry(isAgreed: Bool) throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))
@@ -136,8 +136,7 @@ import Testing
     }
 
     // SQLite finds nothing wrong with another value: without this, it becomes good data of the new store.
-    @Test(
-        "database: a corrupted page of a member's is named, and no copy without checksums advised")
+    @Test("database: a corrupt page in a member's file is reported with its number")
     func databaseCorrupted() throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))
         let file = URL(fileURLWithPath: directory.path + "/db")
@@ -151,7 +150,7 @@ import Testing
         }
     }
 
-    @Test("database: one that was copied away together with db.meta is no member's")
+    @Test("database: a copy with db.meta but no identity file is not treated as a member's")
     func databaseCopied() throws {
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))
         try FileManager.default.removeItem(atPath: directory.path + "/identity")
@@ -159,9 +158,9 @@ import Testing
         #expect(try MemberDatabase.lock(directory.path + "/db")?.path == nil)
     }
 
-    // A restore from DIR/db is a store of the last checkpoint: without this, up to five minutes of writes are gone
-    // without a word.
-    @Test("database: that of a member is refused while the log has more, by every reader")
+    // A restore from DIR/db is a store of the last checkpoint: without this, up to five minutes of writes are silently
+    // lost.
+    @Test("database: every reader refuses a member's file while its log has newer entries")
     func databaseBehindLog() throws {
         // Given a member that was killed after the last checkpoint
         let directory = try Directory(of: Identity(clusterID: 99, memberID: 8))

@@ -1,4 +1,4 @@
-// ScalePlanTests.swift: whom `martlet scale` says it removes, and what the rest tolerates.
+// ScalePlanTests.swift: which members `martlet scale` plans to remove, and the remaining fault tolerance.
 // Belongs here: the forecast. Never here: real members (Tests/Conformance/test_operator_messages.py).
 
 import Storage

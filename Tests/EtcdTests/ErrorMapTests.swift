@@ -137,7 +137,7 @@ struct ErrorMapTests {
         #expect(error.status == expected)
     }
 
-    @Test("no error is without a row")
+    @Test("the table covers every error")
     func complete() {
         #expect(Set(Self.rows.map(\.error)) == Set(EtcdError.allCases))
         #expect(Self.rows.count == EtcdError.allCases.count)
@@ -166,7 +166,7 @@ struct ErrorMapTests {
         }
     }
 
-    @Test("bytes that are no message end the call with Internal, as Go's gRPC does")
+    @Test("a malformed message fails the call with Internal, as in grpc-go")
     func undecodable() {
         let error = WireError.truncated(offset: 7)
         #expect(error.unaryStatus.code == .internal)

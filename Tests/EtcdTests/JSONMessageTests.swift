@@ -64,7 +64,7 @@ struct JSONMessageTests {
         #expect(try json([], "DefragmentResponse") == "{}")
     }
 
-    @Test("texts are escaped, and only where they must be")
+    @Test("strings are escaped only where required")
     func texts() throws {
         var writer = ProtoWriter()
         var head = WatchResponseHead(header: .empty, watchID: -1)
@@ -105,7 +105,7 @@ struct JSONMessageTests {
         #expect(try Message(decoding: bytes) == message, "\(text)")
     }
 
-    @Test("every message of the table comes back byte by byte, also in pieces")
+    @Test("every message in the table round-trips exactly, also in chunks")
     func everyMessage() throws {
         var random = WireRandom(seed: 7)
         for (place, message) in table.messages.enumerated() {

@@ -37,14 +37,14 @@ struct JSONReadingTests {
         #expect(request.minModRevision == -1 && request.maxModRevision == .max)
     }
 
-    @Test("an empty body, white space and null are nothing at all")
+    @Test("an empty body, whitespace and null count as empty")
     func empty() throws {
         for text in ["", " \n\t\r", "{}", #"{"key":null,"limit":null,"sort_order":null}"#] {
             #expect(try read(text) == RangeRequest())
         }
     }
 
-    @Test("fields that are not known are passed over, whatever they hold")
+    @Test("fields that are not known are skipped, whatever they hold")
     func unknownFields() throws {
         let request = try read(
             #"{"a":{"b":[1,-2.5e-3,"x\"]",{},[],[[{"c":null}]],true]},"key":"YQ==","z":"","y":[]}"#)
@@ -52,7 +52,7 @@ struct JSONReadingTests {
     }
 
     @Test(
-        "what is no JSON, or no request, is refused",
+        "invalid JSON and invalid requests are refused",
         arguments: [
             "{", "}", "[]", "null", "1", #""x""#, "{]", "{,}", #"{"key"}"#, #"{"key":}"#,
             #"{"key":"YQ==",}"#, #"{"key":"YQ=="} x"#, #"{"key":"YQ=="}{}"#, "{key:1}",
@@ -76,7 +76,7 @@ struct JSONReadingTests {
         #expect(throws: JSONError.self) { try read(text) }
     }
 
-    @Test("a name that an enum does not have is passed over, in a list too")
+    @Test("a name that an enum does not have is skipped, in a list too")
     func unknownNames() throws {
         for name in ["NOPE", "descend", "1", "7", ""] {
             #expect(
@@ -135,7 +135,7 @@ struct JSONReadingTests {
         }
     }
 
-    @Test("base64: every length comes back, and equals what is known")
+    @Test("base64: every length round-trips, and known vectors match")
     func base64RoundTrip() {
         var random = WireRandom(seed: 64)
         for count in 0..<200 {
@@ -147,7 +147,7 @@ struct JSONReadingTests {
         }
     }
 
-    @Test("of a choice only one may be set")
+    @Test("only one field of a oneof may be set")
     func oneof() {
         let text = #"{"success":[{"request_range":{"key":"YQ=="},"request_put":{"key":"YQ=="}}]}"#
         #expect(throws: JSONError.self) { try MessageFromJSON.single(Array(text.utf8), Self.txn) }
@@ -172,7 +172,7 @@ struct JSONReadingTests {
         #expect(throws: JSONError.self) {
             try MessageFromJSON.single(nested(100_000), Self.txn)
         }
-        // What is passed over is bounded too.
+        // What is skipped is bounded too.
         let unknown = #"{"x":"# + String(repeating: "[", count: 100_000)
         #expect(throws: JSONError.self) {
             try MessageFromJSON.single(Array(unknown.utf8), Self.txn)

@@ -84,7 +84,7 @@ import Testing
         #expect(Self.refusal(both) == .duplicateKey)
     }
 
-    @Test("txn: nested ones count for the path that they are on")
+    @Test("txn: nested transactions count toward the branch that contains them")
     func nestedDuplicates() {
         func nested(_ success: [RequestOp], _ failure: [RequestOp] = []) -> RequestOp {
             .txn(TxnRequest(success: success, failure: failure))
@@ -154,7 +154,7 @@ import Testing
     }
 
     @Test(
-        "txn: puts behind as many deletions do not cost their product", .timeLimit(.minutes(1)))
+        "txn: validating many puts after many deletions is not quadratic", .timeLimit(.minutes(1)))
     func manyOverlaps() {
         func nested(_ operation: (Bytes) -> RequestOp) -> RequestOp {
             .txn(TxnRequest(success: (0..<31_000).map { operation(Bytes("\($0)")) }))
@@ -195,9 +195,7 @@ import Testing
         #expect(Self.refusal(TxnRequest()) == nil)
     }
 
-    @Test(
-        "txn: it only reads, or is serializable, if all operations of both lists are"
-    )
+    @Test("txn: it is read-only, or serializable, if all operations of both branches are")
     func kinds() {
         let local = RequestOp.range(RangeRequest(key: "r", serializable: true))
         #expect(TxnRequest().isReadOnly && TxnRequest().isSerializable)

@@ -17,7 +17,7 @@ struct WireReaderTests {
 
     // MARK: what is accepted
 
-    @Test("unknown fields of every wire type are passed over, in requests without fields too")
+    @Test("unknown fields of every wire type are skipped, in requests without fields too")
     func unknownFields() throws {
         let unknown =
             "f8ff01" + "ffffffffffffffffff01"  // field 4095, varint
@@ -36,7 +36,7 @@ struct WireReaderTests {
         #expect(put == PutRequest(key: "b", lease: 0))
     }
 
-    @Test("an embedded message that comes twice is merged, another member replaces it")
+    @Test("a repeated embedded message is merged, and another oneof member replaces it")
     func merging() throws {
         let twice = try decode(RequestOp.self, "12030a0161" + "1203120162" + "12021807")
         #expect(twice == .put(PutRequest(key: "a", value: "b", lease: 7)))

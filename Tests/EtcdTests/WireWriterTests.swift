@@ -84,7 +84,7 @@ struct WireWriterTests {
     // Without this, a nested transaction's response of 64 MiB is moved at each of 127 levels, and its leader is deposed
     // meanwhile.
     @Test(
-        "deferred lengths: the end of a message moves nothing of what is in it",
+        "deferred lengths: closing a message does not move its contents",
         arguments: [1, 2, 254])
     func deferredLengths(levels: Int) {
         let content = [UInt8](repeating: 7, count: 20_000)
@@ -123,7 +123,7 @@ struct WireWriterTests {
         #expect(writer.take() == [0x08, 3])
     }
 
-    @Test("closing an outer message before its inner one is a programmer's mistake")
+    @Test("closing an outer message before its inner one is a programming error")
     func closingOrder() async {
         await #expect(processExitsWith: .failure) {
             var writer = ProtoWriter()
@@ -133,7 +133,7 @@ struct WireWriterTests {
         }
     }
 
-    @Test("taking the bytes of an unfinished message is a programmer's mistake")
+    @Test("taking the bytes of an unfinished message is a programming error")
     func takingTooEarly() async {
         await #expect(processExitsWith: .failure) {
             var writer = ProtoWriter()

@@ -1,4 +1,4 @@
-// EtcdApplierTests.swift: what becomes of a logged request, by the rules of etcd's releases.
+// EtcdApplierTests.swift: how a logged request is applied, by the rules of etcd's releases.
 // Belongs here: EtcdApplier, one rule a test. Never here: logs (EtcdLogTests), logs of etcd itself (Tests/Conformance).
 // Source: as in EtcdApplier.swift.
 
@@ -61,7 +61,8 @@ import Testing
 
     // MARK: transactions
 
-    @Test("applier: what each release allows is executed, what none does is refused")
+    @Test(
+        "applier: requests that all etcd releases allow are applied; those all refuse are refused")
     func common() throws {
         let (put, other) = (PutRequest(key: "/a"), PutRequest(key: "/b"))
         #expect(try applier.apply(.put(put), by: user("u")) == .applied)
@@ -88,9 +89,7 @@ import Testing
         #expect(try applier.apply(txn(.put(own)), by: user("u")) == .applied)
     }
 
-    @Test(
-        "applier: a read of a revision that can't be read stops the import if more stands beside it"
-    )
+    @Test("applier: a transaction that writes and reads an unavailable revision stops the import")
     func unreadable() throws {
         let read = RequestOp.range(RangeRequest(key: "/a", revision: 1_000_000))
         let put = RequestOp.put(PutRequest(key: "/a"))
@@ -121,7 +120,7 @@ import Testing
         #expect(try applier.apply(txn(own), by: user("u")) == .applied)
     }
 
-    @Test("applier: a range that ends before it begins matters only beside what changes something")
+    @Test("applier: an inverted range matters only in a transaction that writes")
     func emptyRanges() throws {
         let empty = DeleteRangeRequest(key: "/u/9", rangeEnd: "/u/1")
         #expect(try applier.apply(.deleteRange(empty), by: user("u")) == .applied)
@@ -134,7 +133,7 @@ import Testing
 
     // MARK: leases
 
-    @Test("applier: a lease without keys is anybody's to revoke, one with keys its writers'")
+    @Test("applier: anyone may revoke an empty lease; one with keys needs write permission")
     func revokes() throws {
         let (leased, free) = (LeaseRevokeRequest(id: 7), LeaseRevokeRequest(id: 8))
         #expect(try applier.apply(.leaseRevoke(leased), by: user("u")) == .refused)
@@ -150,7 +149,7 @@ import Testing
         #expect(rig.executor.leases[7] == nil)
     }
 
-    @Test("applier: newer releases ask root for no revision before it revokes a lease")
+    @Test("applier: root's lease revocation at a stale auth revision depends on the etcd release")
     func revokesOfRoot() throws {
         let outcome = try applier.apply(
             .leaseRevoke(LeaseRevokeRequest(id: 7)), by: user("root", behind: 1))
@@ -159,7 +158,7 @@ import Testing
 
     // MARK: alarms
 
-    @Test("applier: under an alarm old releases check nothing, and want of space is refused by all")
+    @Test("applier: under an alarm old releases skip checks, and all releases enforce NOSPACE")
     func alarms() throws {
         let delete = ReplicaRequest.Body.deleteRange(DeleteRangeRequest(key: "/b"))
         #expect(try applier.apply(delete, by: user("u")) == .refused)
@@ -172,13 +171,13 @@ import Testing
         #expect(reason(try applier.apply(.auth(.disable), by: user("u"))) == Self.varying)
     }
 
-    @Test("applier: old releases do not refuse nested puts for want of space")
+    @Test("applier: old releases do not refuse nested puts for lack of space")
     func nestedPutsWithoutSpace() throws {
         let raise = AlarmRequest(action: .activate, memberID: 1, alarm: .noSpace)
         #expect(try applier.apply(.alarm(raise), by: .member) == .applied)
         let put = RequestOp.put(PutRequest(key: "/a"))
         #expect(try applier.apply(txn(put), by: user("root")) == .refused)
-        // Not this one either, though Martlet would carry it out
+        // Not this one either, though Martlet would execute it
         let claim = RequestOp.put(PutRequest(key: "compact_rev_key", value: "12"))
         #expect(try applier.apply(txn(claim), by: user("root")) == .refused)
         let nested = txn(.txn(TxnRequest(success: [put])))
@@ -229,7 +228,7 @@ import Testing
             try applier.apply(.leaseRevoke(LeaseRevokeRequest(id: 7)), by: .anonymous) == .applied)
     }
 
-    @Test("ranges: a permission of an old release on the empty key is one on nothing")
+    @Test("ranges: an old release's permission on the empty key covers no keys")
     func emptyKey() {
         let ranges = KeyRanges([(key: [], rangeEnd: [0]), (key: [], rangeEnd: Array("b".utf8))])
         #expect(ranges.isEmpty)

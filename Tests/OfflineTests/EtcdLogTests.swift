@@ -82,7 +82,7 @@ import Testing
         }
     }
 
-    @Test("log: entries after the index that was asked for count, and the newest commit")
+    @Test("log: entries after the requested index are read, with the newest commit index")
     func entries() throws {
         var writer = Writer()
         for index in 1...5 { writer.entry(UInt64(index)) }
@@ -95,7 +95,7 @@ import Testing
         #expect(try EtcdLog([writer.file], after: 9).entries.isEmpty)
     }
 
-    @Test("log: an entry takes the place of one at its index and of all behind it")
+    @Test("log: an entry replaces the one at its index and all later ones")
     func overwritten() throws {
         var writer = Writer()
         for index in 1...5 { writer.entry(UInt64(index), term: 1) }
@@ -123,9 +123,7 @@ import Testing
                 .contains("does not match its checksum"))
     }
 
-    @Test(
-        "log: sectors that were never written are a torn end, other bytes that are wrong are corruption"
-    )
+    @Test("log: unwritten sectors are a torn tail, and other bad bytes are corruption")
     func sectors() throws {
         var writer = Writer()
         writer.entry(1, Self.put("a"))
@@ -143,9 +141,7 @@ import Testing
             }.contains("corrupt at offset"))
     }
 
-    @Test(
-        "log: a cut at any byte leaves what was whole before, and is corruption in any file but the last"
-    )
+    @Test("log: truncation keeps the complete records, and is corruption in any file but the last")
     func torn() throws {
         var writer = Writer()
         writer.entry(1, Self.put("a"))
@@ -187,7 +183,7 @@ import Testing
         #expect(seen > writer.bytes.count / 2)
     }
 
-    @Test("log: a length that was corrupted is no torn end, also in the last record")
+    @Test("log: a corrupt length is not taken for a torn tail, even in the last record")
     func corruptLength() throws {
         var writer = Writer()
         for index in 1...4 { writer.entry(UInt64(index), Self.put("key-\(index)")) }
@@ -219,7 +215,7 @@ import Testing
     }
 
     // Without this, the database as it was before the snapshot is taken for all that there is.
-    @Test("replay: a member that stopped before its leader's snapshot was its database is refused")
+    @Test("replay: a member that stopped before installing its leader's snapshot is refused")
     func snapshotUnderWay() throws {
         var writer = Writer()
         for index in 1...5 { writer.entry(UInt64(index)) }
@@ -263,7 +259,7 @@ import Testing
         #expect(try keys.currentRevision() == Int64(count) + 1)
     }
 
-    @Test("replay: requests that change something are taken, others are passed over")
+    @Test("replay: requests that change something are taken, others are skipped")
     func choice() throws {
         var writer = Writer()
         writer.entry(1)
@@ -286,7 +282,7 @@ import Testing
     }
 
     @Test(
-        "replay: a request of the API before v3 is passed over, also if its value is a put of v3",
+        "replay: a request of the API before v3 is skipped, also if its value is a put of v3",
         arguments: ["PUT", "POST", "DELETE", "QGET", "SYNC"])
     func oldAPI(method: String) throws {
         var writer = Writer()
@@ -313,7 +309,7 @@ import Testing
         #expect(text.contains("entry 4: wrong wire type"), "\(text)")
     }
 
-    @Test("replay: changes of users are taken, with who made them, and of passwords the hash")
+    @Test("replay: user changes are replayed with their caller, and passwords as hashes")
     func users() throws {
         let hash = Array("$2a$10$8KzaNdKIMyOkASCH4QvSKuEMIY7Jc3vcHDuSJvXLii1rvBNgz60a6".utf8)
         var base64: [UInt8] = []
@@ -390,7 +386,7 @@ import Testing
         #expect(text.contains("entry 3 sets an empty password") && text.contains("Start etcd"))
     }
 
-    @Test("replay: what releases of etcd may have acknowledged is never left out: the import ends")
+    @Test("replay: the import fails rather than omit a write that etcd may have acknowledged")
     func acknowledged() throws {
         let none = UserAddOptions(noPassword: true)
         let permission = WirePermission(kind: 2, key: "/a")
@@ -428,7 +424,9 @@ import Testing
         #expect(try keys.currentRevision() == 4)
     }
 
-    @Test("replay: NOSPACE refuses until its last member's ends, and is the quota's afterwards")
+    @Test(
+        "replay: NOSPACE applies until all members clear it; a remaining alarm is tied to the quota"
+    )
     func alarms() throws {
         var writer = Writer()
         let entries: [[UInt8]] = [
@@ -474,7 +472,7 @@ import Testing
         }
     }
 
-    @Test("log: names of files are read, and nothing else is one")
+    @Test("log: only valid log file names are parsed")
     func names() {
         #expect(
             EtcdLogFile.numbers(ofName: "0000000000000001-00000000000000ff.wal").map {

@@ -48,7 +48,7 @@ import Testing
         }
     }
 
-    @Test("record: what contradicts itself is refused with the page")
+    @Test("record: an inconsistent record is refused, and the error names the page")
     func refused() {
         let place = EtcdRevision(main: 5).bytes
         let bad: [([UInt8], [UInt8])] = [

@@ -104,7 +104,7 @@ import Testing
         #expect(executor.canClearQuotaAlarm(bytesInUse: 900))
     }
 
-    @Test("export: an alarm that Martlet raised stays behind, for in etcd it would never end")
+    @Test("export: an alarm that Martlet raised is omitted, because etcd would never clear it")
     func exportedAlarms() throws {
         let connection = try Connection(path: ":memory:")
         try Schema.create(on: connection)
@@ -158,7 +158,7 @@ import Testing
     }
 
     // Without this, a database that has lost its bucket is taken for an empty one, and the import ends well.
-    @Test("import: a database that is another one after it was checked is refused")
+    @Test("import: a database that changed after it was checked is refused")
     func changed() {
         let records = [Self.put(1), Self.put(2)]
         let gone = refusal(["key": records], later: ["kez": records])
@@ -187,7 +187,7 @@ import Testing
         ]
 
     @Test(
-        "import: what no etcd wrote is refused, and the refusal says what it is",
+        "import: data that etcd cannot have written is refused with the reason",
         arguments: impossible)
     func refused(buckets: BoltContents, reason: String) {
         let text = refusal(buckets)

@@ -1,4 +1,4 @@
-// EtcdV2KeysTests.swift: the tree of etcd's API v2 on its way into a store, as etcd would have it.
+// EtcdV2KeysTests.swift: importing the tree of etcd's API v2 with etcd's semantics.
 // Belongs here: what its JSON and its log say, corrupted and hostile too. Never here: directories of etcd
 // (Tests/Conformance/test_migrate_v2.py).
 // Source: as in EtcdV2Snapshot.swift and EtcdV2Request.swift.
@@ -152,7 +152,7 @@ import Testing
         #expect(try Store(Self.saved, [makes("/2")]).response().index == 7)
     }
 
-    @Test("v2 from etcd: a time to live that overflowed is none for new keys, and over for others")
+    @Test("v2 from etcd: an overflowed TTL is ignored for new keys, and expires existing ones")
     func overflow() throws {
         let steps = [
             request("PUT", "/1/new") { $0.expiration = -1 },
@@ -233,7 +233,7 @@ import Testing
         #expect(throws: JSONError.self) { try EtcdV2Snapshot(json: Array(json.utf8)) }
     }
 
-    @Test("v2 from etcd: a cut or changed byte of a tree ends nothing but its reading")
+    @Test("v2 from etcd: a truncated or corrupt tree causes at most a read error")
     func corrupt() throws {
         let bytes = Array(Self.saved.utf8)
         for count in 0..<bytes.count {

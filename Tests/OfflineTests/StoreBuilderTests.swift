@@ -80,7 +80,7 @@ import Testing
         #expect(found.revision == 1051 && found.compacted == 1051)
     }
 
-    @Test("builder: what a refused server left is no reason to refuse a directory")
+    @Test("builder: a directory with only the leftovers of a refused server is accepted")
     func refusedServer() throws {
         let disk = FaultyDisk()
         for path in ["data", "data/log", "data/fixtures", "data/fixtures/client"] {
@@ -143,7 +143,7 @@ import Testing
     }
 
     @Test(
-        "builder: from the moment that it has an owner the store is whole, whatever survives",
+        "builder: once the identity is written, the store is complete after any crash",
         arguments: [Survival.nothing, .everything, .evens, .odds, .random(seed: 6)])
     func crashesAtTheEnd(survival: Survival) throws {
         let whole = FaultyDisk()
@@ -169,7 +169,7 @@ import Testing
 
     // If a restore is given up, and the old files are moved back beside its marker, the next attempt wipes them without
     // this.
-    @Test("builder: a store beside the marker of an attempt is no remains of it, and goes on")
+    @Test("builder: a complete store with a stale UNFINISHED marker is kept, and opens")
     func putBack() throws {
         let disk = FaultyDisk()
         try build(disk)
@@ -233,7 +233,7 @@ import Testing
     }
 
     // Without this, each start goes well, and minutes later the first checkpoint ends the node.
-    @Test("store: no start on a slot of db.meta that can be neither read nor written")
+    @Test("store: startup fails if a slot of db.meta can be neither read nor written")
     func lostSlot() throws {
         // Given a disk that cannot read the older slot
         let disk = FaultyDisk()
@@ -254,7 +254,7 @@ import Testing
     }
 
     // Without this, it is taken for one of the usual kind.
-    @Test("store: an entry of an unknown kind is a newer version's")
+    @Test("store: an entry of an unknown kind is attributed to a newer version")
     func newerEntry() throws {
         let disk = FaultyDisk()
         try build(disk)

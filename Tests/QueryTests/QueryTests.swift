@@ -99,7 +99,7 @@ import Testing
     }
 
     @Test(
-        "conditions: those that an index serves give the same rows as those that none does",
+        "conditions: indexed and unindexed conditions return the same rows",
         arguments: [
             "key = '/a/1'", "key = x'2f612f31'", "key LIKE '/a/%'", "key GLOB '/a/*'",
             "key > '/a/1' AND key < '/b'",

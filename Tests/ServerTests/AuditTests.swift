@@ -1,4 +1,4 @@
-// AuditTests.swift: lines of the audit log, and what becomes of them.
+// AuditTests.swift: the content and the output of the audit log.
 // Belongs here: what is shown and what never is, the bounds of the buffer, rotation.
 // Never here: which calls are logged (Tests/Conformance/test_audit.py).
 
@@ -48,8 +48,7 @@ import Transport
         #expect(AuditSubject.fields(of: .put, [0xff, 0xff]).isEmpty)
     }
 
-    @Test(
-        "subject: locks, elections and streamed lists name their keys, and no method is in the way")
+    @Test("subject: locks, elections and streamed lists show their keys, and no method traps")
     func otherServices() {
         #expect(
             subject(.rangeStream, RangeRequest(key: "a", rangeEnd: "b"))
@@ -98,7 +97,7 @@ import Transport
         #expect(many.hasSuffix(#""operations":40"#))
     }
 
-    @Test("keys: bytes that are no text are digits, long ones are cut, and none ends a line")
+    @Test("keys: binary keys are encoded, long ones are truncated, and none breaks the line")
     func keys() {
         #expect(
             subject(.deleteRange, DeleteRangeRequest(key: Bytes([0xff, 0x01])))
@@ -182,7 +181,7 @@ import Transport
                 + #""count":2,"keys":[{"key":"a"},{"key":"b"}]}"# + "\n")
     }
 
-    @Test("log: its directory is made, closed to others, if the one above it is there")
+    @Test("log: its directory is created with private permissions if the parent exists")
     func directory() throws {
         let folder = try Self.folder() + "/audit"
         let path = folder + "/log"

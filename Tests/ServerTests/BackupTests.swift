@@ -120,7 +120,7 @@ import Testing
         let isOwn = Atomic(false)
     }
 
-    @Test("backup: on the store's own disk none is made that leaves too little for its writes")
+    @Test("backup: none is made on the data disk if it would leave too little space for writes")
     func space() throws {
         let rig = try Rig()
         let disk = FaultyDisk()
@@ -153,11 +153,11 @@ import Testing
     }
 
     // Without this, its own pace makes it last so long that its pages take too much memory, and it is given up.
-    @Test("backup: one for which many pages are kept in memory is not slowed down any more")
+    @Test("backup: throttling stops once the backup pins many pages in memory")
     func hurry() throws {
         let rig = try Rig()
         let (stopping, done) = (StopSignal(), StopSignal())
-        // Else a failure would last for hours.
+        // Otherwise a failure would last for hours.
         let end = SystemThread {
             if done.pause(until: MonotonicClock.nanoseconds + 60_000_000_000) { stopping.trigger() }
         }
@@ -223,7 +223,7 @@ import Testing
         #expect(try rig.files == [copy.name.text])
     }
 
-    @Test("backup: a stop does not wait until one is checked, and leaves nothing of it")
+    @Test("backup: shutdown does not wait for verification, and removes the unfinished backup")
     func stopWhileChecking() throws {
         let rig = try Rig()
         let stopping = StopSignal()
@@ -240,7 +240,7 @@ import Testing
         #expect(try rig.files.isEmpty)
     }
 
-    @Test("backup: SQLite's own check ends with the signal, also if that came before")
+    @Test("backup: the stop signal interrupts SQLite's check, even if it was triggered earlier")
     func stopSQLite() throws {
         let rig = try Rig()
         let name = try rig.writer().write().name.text
@@ -253,7 +253,7 @@ import Testing
         try image.verify()
     }
 
-    @Test("backup: an old one that can't be removed is no reason to make the next one at once")
+    @Test("backup: a failure to delete an old backup does not trigger an immediate new one")
     func unremovable() throws {
         let rig = try Rig()
         let old = "\(rig.folder)/\(rig.name(at: 1_000_000_000))"
@@ -290,7 +290,7 @@ import Testing
     func otherBeginning() throws {
         let rig = try Rig()
         let time: Int64 = 1_000_000_000
-        // Given one of another beginning, and two of an older release: with more than this cluster has, and without
+        // Given one of another incarnation, and two of an older release: with more than this cluster has, and without
         let kept = [
             rig.name(at: time, revision: 1_000, incarnation: 0xf2),
             rig.name(at: time + 1, revision: 1_000, incarnation: 0),
@@ -301,7 +301,7 @@ import Testing
         }
         // When a backup is made, and one kept
         rig.scheduler().backUpIfDue()
-        // Then only those of this cluster have made way for it
+        // Then only this cluster's backups were deleted
         #expect(rig.metrics.successes.value == 1)
         let files = try rig.files
         #expect(files.count == 3 && Array(files.prefix(2)) == kept)
@@ -310,7 +310,7 @@ import Testing
         #expect(warnings.count == 1 && warnings.first?.contains("count=2") == true)
     }
 
-    @Test("backup: one that claims to be of the future defers the next by one interval at most")
+    @Test("backup: a future-dated backup defers the next by at most one interval")
     func future() throws {
         let rig = try Rig()
         try rig.plant(secondsAgo: -1_000_000)
@@ -369,7 +369,7 @@ import Testing
 
         let next = rig.scheduler()
         next.start()
-        // Its first look comes after a second.
+        // Its first check comes after a second.
         let never = StopSignal()
         #expect(never.pause(until: MonotonicClock.nanoseconds + 1_500_000_000))
         #expect(rig.metrics.successes.value == 0)
@@ -387,7 +387,7 @@ import Testing
 /// A disk whose writes block until the test releases them.
 private final class HangingDisk: Disk {
     private let disk = PosixDisk()
-    /// Given when the first write has come.
+    /// Triggered by the first write.
     let hangs = StopSignal()
     let goesOn = StopSignal()
 

@@ -120,7 +120,7 @@ import TestSupport
         ).claim()
     }
 
-    // Without this, it waits for other initial members for ever, whatever its flags say.
+    // Without this, it waits for other initial members forever, whatever its flags say.
     @Test(
         "bootstrap: new settings apply after a failed bootstrap, but not once the member has data")
     func initialMemberStartsOver() throws {
@@ -145,8 +145,8 @@ import TestSupport
         #expect(try claim("existing", in: directory) == initialMember)
     }
 
-    // Without this, two that have lost their disks found an empty cluster as soon as the third, which refuses them, is
-    // stopped.
+    // Without this, two that have lost their disks bootstrap an empty cluster as soon as the third, which refuses them,
+    // is stopped.
     @Test("bootstrap: a refused initial member does not bootstrap later when no peer is reachable")
     func refusalStays() throws {
         let disk = FaultyDisk()

@@ -26,7 +26,7 @@ import Transport
     }
 
     // Without this, each text that anybody sends is kept and shown, however long, before any login.
-    @Test("releases of clients: those that are none, or too long, are counted together")
+    @Test("client versions: invalid or overlong ones are counted as 'other'")
     func releases() throws {
         let rig = try RouterRig()
         let calls = runner(rig)

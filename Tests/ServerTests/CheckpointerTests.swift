@@ -38,7 +38,7 @@ private final class CheckpointDriver {
         return pages.checkpointState.index > former
     }
 
-    /// Works until there is nothing to do but to wait for the next look; the log's writer works beside it.
+    /// Works until there is nothing to do but to wait for the next check; the log's writer works beside it.
     private func proceed() {
         while true {
             switch work.proceed(now: now) {
@@ -111,7 +111,7 @@ private final class CheckpointDriver {
 
     // Each second is soon enough to look, not to begin: without this, writes are held up while the disk has nothing to
     // do.
-    @Test("pages: once so many have changed that a checkpoint is due it does not wait for a look")
+    @Test("pages: enough dirty pages start a checkpoint without waiting for the next poll")
     func betweenLooks() throws {
         // Given a thread that looks once an hour, and pages that just don't make a checkpoint due
         let rig = try filled(values: 1)
@@ -135,7 +135,7 @@ private final class CheckpointDriver {
     }
 
     // They take no memory for pages. Without this, 5,000 a second make 750 MB of log before the next checkpoint.
-    @Test("log: many entries that change no page bring a checkpoint long before its time")
+    @Test("log: many entries that change no page trigger an early checkpoint")
     func emptyEntries() throws {
         let rig = try filled(values: 0)
         let bound = rig.log.bytes(after: 0)
@@ -151,7 +151,7 @@ private final class CheckpointDriver {
 
     // A snapshot may lie ready while the certificate that the new start needs can't be read.
     @Test(
-        "log: checkpoints that are held for a snapshot go on before it fills the disk",
+        "log: checkpoints that are paused for a snapshot resume before the log fills the disk",
         arguments: [false, true])
     func heldCheckpoints(isSpaceShort: Bool) throws {
         let rig = try filled(values: 0)
@@ -229,9 +229,7 @@ private final class CheckpointDriver {
         #expect(!rig.output.reports.contains(.diskFull(true)))
     }
 
-    @Test(
-        "disk full: a checkpoint that found no space takes no more of the log's until there is some"
-    )
+    @Test("disk full: retries of a failed checkpoint write nothing to the log until space is free")
     func noVainIntents() throws {
         let rig = try filled(values: 3)
         let driver = driver(rig)
@@ -251,7 +249,7 @@ private final class CheckpointDriver {
     @Test("disk full: if free space is unknown, retries back off until there is space")
     func usedUpQuota() throws {
         let rig = try filled(values: 3)
-        // Else the log's other thread looks for space as well
+        // Otherwise the log's other thread looks for space as well
         try rig.log.housekeep()
         let driver = driver(rig)
         rig.disk.setQuota(rig.disk.usedBytes)
@@ -273,10 +271,10 @@ private final class CheckpointDriver {
     }
 
     // The replica, which has the log try again, is stopped before. Without this, the process never ends.
-    @Test("stop: a log that can't write its last frames for want of space is not waited for")
+    @Test("stop: shutdown does not wait for log writes that are blocked by a full disk")
     func stopOnFullDisk() throws {
         let rig = try filled(values: 1)
-        // Else the next write may be that of a new segment
+        // Otherwise the next write may be that of a new segment
         try rig.log.housekeep()
         let checkpointer = Checkpointer(work(rig))
         let writer = logWriter(rig, for: checkpointer)
@@ -288,7 +286,7 @@ private final class CheckpointDriver {
         #expect(rig.pages.checkpointState.index == 0)
     }
 
-    /// Has a snapshot of what a member has lie ready for its next start.
+    /// Stages a snapshot of a member's state for its next start.
     private func stageSnapshot(at rig: ReplicaRig) throws -> SnapshotInstallation {
         let staging = try SnapshotStaging.open(
             disk: rig.disk, directory: ReplicaRig.directory, base: .empty)
@@ -300,7 +298,7 @@ private final class CheckpointDriver {
 
     // Without this, clients wait for minutes until a slow disk has all the pages that the snapshot is about to replace.
     @Test(
-        "stop: before a new node begins nothing is written that a snapshot replaces",
+        "stop: a restart does not write pages that a snapshot will replace",
         arguments: [true, false])
     func stopBeforeNewNode(hasSnapshot: Bool) throws {
         let rig = try filled(values: 3)

@@ -21,7 +21,7 @@ import Testing
         #expect(limit.rlim_cur == limit.rlim_max)
     }
 
-    @Test("descriptors: clients leave enough for everything else, or half where there are few")
+    @Test("descriptors: the client limit reserves enough for other uses, or half of a small limit")
     func reserve() {
         #expect(DescriptorLimit.connectionsMax(descriptors: 65_536, processors: 2) == 65_392)
         #expect(DescriptorLimit.connectionsMax(descriptors: 1024, processors: 2) == 880)

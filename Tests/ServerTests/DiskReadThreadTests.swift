@@ -54,7 +54,7 @@ private final class GatedFile: DiskFile {
     }
 
     // Without this, a leader whose disk hangs would send heartbeats forever.
-    @Test("disk: the caller of a hung read falls silent")
+    @Test("disk: the caller of a hung read stops getting callbacks")
     func hungRead() throws {
         let file = GatedFile()
         let thread = DiskReadThread(file)

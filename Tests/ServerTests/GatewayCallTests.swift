@@ -1,4 +1,4 @@
-// GatewayCallTests.swift: when a call over HTTP is read from, how it is served, who makes it.
+// GatewayCallTests.swift: backpressure, scheduling and authentication of calls over HTTP.
 // Belongs here: Gateway/, mostly without services. Never here: JSON (JSONMessageTests.swift), real connections.
 
 import Logging
@@ -58,7 +58,7 @@ private final class QuietSocket: HTTPStreamSink {
     }
 
     // A page can set no other header with a WebSocket; etcd's proxy takes the cookie before the protocol.
-    @Test("WebSocket: a page logs in by a cookie, or by a protocol that it asks for")
+    @Test("WebSocket: a browser authenticates with a cookie or a subprotocol")
     func login() {
         func token(
             _ headers: [(String, String)], isWebSocket: Bool = true, takesCookie: Bool = true
@@ -116,7 +116,7 @@ private final class QuietSocket: HTTPStreamSink {
     }
 
     // Without this, megabytes of small requests are executed before the loop looks at another connection.
-    @Test("after some of the requests in one body the other connections have their turn")
+    @Test("a body with many requests yields to other connections")
     func manyRequests() throws {
         let rig = try RouterRig()
         rig.loop.heldSteps = []
@@ -147,7 +147,7 @@ private final class QuietSocket: HTTPStreamSink {
         #expect(put.isOpen && !watch.isOpen)
     }
 
-    @Test("WebSocket: it is read from only while neither the service nor the gateway has enough")
+    @Test("WebSocket: reading pauses while the service or the gateway applies backpressure")
     func reading() throws {
         let socket = QuietSocket()
         let call = try call(.watch, "/v3/watch", on: socket)

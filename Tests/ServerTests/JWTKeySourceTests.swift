@@ -19,7 +19,7 @@ import Transport
         let source: JWTKeySource
         private var clock: UInt64 = 0
 
-        /// By default no file is ever old enough for the first look, however long a busy machine takes to look.
+        /// By default no file is ever old enough for the first check, however long a busy machine takes to look.
         init(
             _ text: String,
             fileClock: @escaping @Sendable () -> FileStamp.Time = { (0, 0) }
@@ -53,7 +53,7 @@ import Transport
             try #require(Glibc.write(descriptor, bytes, bytes.count) == bytes.count)
         }
 
-        /// Looks, a second after the last look, and says whether a secret is the key.
+        /// Polls a second after the previous poll, and returns whether a secret is the key.
         func looks(as text: String) throws -> Bool {
             clock += 1_000_000_000
             return try isKey(text)
@@ -70,7 +70,7 @@ import Transport
         var generation: UInt64 { source.current(at: clock).generation }
     }
 
-    @Test("keys: a file that changes is taken at the second look that finds it the same")
+    @Test("keys: a changed file is loaded once two polls find the same content")
     func settled() throws {
         let rig = try Rig("first")
         #expect(try rig.looks(as: "first"))
@@ -82,7 +82,7 @@ import Transport
         #expect(try !rig.isKey("first"))
     }
 
-    @Test("keys: no part of a secret that is being written is ever the key")
+    @Test("keys: a partly written secret is never used as the key")
     func halfWritten() throws {
         let rig = try Rig("first")
         for text in ["s", "second", "second sec", "second secret"] {
@@ -105,7 +105,7 @@ import Transport
         #expect(try rig.looks(as: "second"))
     }
 
-    @Test("keys: what changed and came back is no change")
+    @Test("keys: a change that is reverted has no effect")
     func unchanged() throws {
         let rig = try Rig("first")
         #expect(rename(rig.file, "\(rig.directory)/next") == 0)
@@ -114,7 +114,7 @@ import Transport
         #expect(try rig.looks(as: "first") && rig.looks(as: "first") && rig.generation == 0)
     }
 
-    @Test("keys: a file that is older than a second is taken at the first look")
+    @Test("keys: a file that is older than a second is loaded at the first poll")
     func old() throws {
         let rig = try Rig("first") { FileStamp.now }
         unlink(rig.file)

@@ -38,7 +38,7 @@ import Testing
         var dropped = 0
         do {
             let sink = try LogSink([.file(path: pipe.path)])
-            // When more is logged than may wait, then that ends all the same
+            // When more is logged than the buffer holds, then logging still returns
             for number in 0..<count { sink.write(Self.line(number)) }
             dropped = Int(sink.droppedLines)
         }
@@ -56,7 +56,7 @@ import Testing
         #expect(reported.reduce(0, +) == dropped)
     }
 
-    @Test("end: a pipe that is not read keeps neither the process nor the lines of other outputs")
+    @Test("shutdown: an unread pipe blocks neither the exit nor other outputs")
     func end() throws {
         let pipe = try #require(NamedPipe())
         let path = try Self.folder() + "/log"
@@ -92,7 +92,7 @@ import Testing
     }
 
     // Without this, a server that is root in a container renames /dev/stdout after 100 MiB of audit log.
-    @Test("rotation: a link keeps its name, whatever goes through it")
+    @Test("rotation: a symbolic link is never rotated")
     func link() throws {
         let pipe = try #require(NamedPipe())
         let path = try Self.folder() + "/stdout"

@@ -39,8 +39,8 @@ import Transport
     }
 
     // Bitnami's start script follows the log of a member with data until it finds one of these: without them it waits
-    // for ever.
-    @Test("etcd's words: a member that reaches another one, or was removed, says so in them")
+    // forever.
+    @Test("etcd's messages: peer connections and member removal are logged in etcd's wording")
     func awaited() {
         func text(isDialed: Bool) -> String {
             let event = PeerEvent.connected(
@@ -83,7 +83,7 @@ import Transport
         #expect(consoleLine.filter(\.isNewline).count == 1)
     }
 
-    @Test("fields: names of the frame are set apart, nested values are JSON with sorted keys")
+    @Test("fields: reserved names get a prefix, and nested values are JSON with sorted keys")
     func fields() throws {
         let written = line(
             "m",

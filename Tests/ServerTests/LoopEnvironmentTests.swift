@@ -13,7 +13,7 @@ import Testing
 @Suite struct LoopEnvironmentTests {
     // NIO looks at connections when no task is left. So a step that only puts the next one behind the present turn
     // keeps all clients of the loop unheard until the last list is measured.
-    @Test("fairness: connections are looked at between the steps of long work")
+    @Test("fairness: connections are polled between the steps of long work")
     func steps() throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()

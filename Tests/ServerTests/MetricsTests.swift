@@ -29,7 +29,7 @@ import Testing
     }
 
     // Without this, each scrape makes the next one slower, and after some hundred thousand the process ends.
-    @Test("scrape: the millionth reads what is bound as the first one did")
+    @Test("scrape: bound metrics still return their values after a million reads")
     func manyScrapes() {
         let gauge = Gauge()
         let counter = Counter()
@@ -205,7 +205,7 @@ import Testing
         #expect(all.contains("etcd_network_client_grpc_sent_bytes_total 105"))
     }
 
-    @Test("quota: without one the share that is in use is below zero, and rings no alarm")
+    @Test("quota: without a quota the usage ratio is negative, and triggers no alert")
     func noQuota() {
         let metrics = make()
         metrics.server.setQuota(nil)
@@ -312,8 +312,8 @@ import Testing
         #expect(try linesOfSyncs(1, of: "db", taking: 3 * second).isEmpty)
     }
 
-    // Without this, large checkpoints on ordinary disks ring etcd's alert on slow commits.
-    @Test("disk: syncs of pages are no commits, and those of prepared segments none of the log")
+    // Without this, large checkpoints on ordinary disks trigger etcd's alert on slow commits.
+    @Test("disk: page syncs do not count as commits, nor preallocation syncs as WAL syncs")
     func kindsOfSyncs() throws {
         let metrics = make().disk
         let disk = TimedDisk(
@@ -458,7 +458,7 @@ import Testing
     }
 }
 
-/// A clock that each look moves on.
+/// A clock that advances on each read.
 private final class SteppingClock: Sendable {
     private let time = Atomic<UInt64>(0)
     private let step: UInt64

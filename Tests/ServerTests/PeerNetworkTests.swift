@@ -56,7 +56,7 @@ import Transport
         try network.group.next().submit(body).wait()
     }
 
-    /// Waits for a piece of news, at most two minutes; false if it never came.
+    /// Waits for an event, at most two minutes; false if it never came.
     private static func hears(_ inbox: ReplicaInbox, _ isWanted: (ReplicaNotification) -> Bool)
         -> Bool
     {
@@ -85,7 +85,7 @@ import Transport
         }
         ask(lead: second, at: 0)
         ask(lead: -second, at: 0)
-        // The other one may have looked at its clock at the beginning of the way.
+        // The peer may have read its clock at the start of the round trip.
         ask(lead: 0, trip: 5 * second, at: 0)
         #expect(lines.all.isEmpty)
         ask(lead: 3 * second, at: 0)
@@ -129,9 +129,7 @@ import Transport
     }
 
     // If they are flushed only where this member has dialed, the other one closes its own, which says nothing.
-    @Test(
-        "in the midst of a turn all connections with a member are written to, whichever side dialed"
-    )
+    @Test("a flush during a turn writes to all of a peer's connections, whichever side dialed")
     func sendAtOnce() throws {
         let rig = try ReplicaRig.started()
         let groups = (0..<2).map { _ in MultiThreadedEventLoopGroup(numberOfThreads: 1) }
@@ -162,7 +160,7 @@ import Transport
 
     // A member speaks only on connections that it made: without this, the next leader has to wait for the vote of one
     // that restarts, up to a second.
-    @Test("a member that is back, and connects, is connected to however long that was to wait")
+    @Test("a peer that reconnects is dialed back at once, regardless of the backoff")
     func comeback() throws {
         let rig = try ReplicaRig.started()
         let groups = (0..<2).map { _ in MultiThreadedEventLoopGroup(numberOfThreads: 1) }

@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct ProcessorsTests {
     // Without this, a unit with CPUAffinity=0-1 has 63 event loops on a machine with 64 processors.
-    @Test("processors: what taskset, CPUAffinity= and CPUQuota= leave counts")
+    @Test("processors: the count respects taskset, CPUAffinity= and CPUQuota=")
     func bounds() {
         let status = "Name:\tmartlet\nCpus_allowed:\tff,00000003\nCpus_allowed_list:\t0-1,32-39\n"
         #expect(Processors.count(of: 64, status: status, quota: "max 100000\n") == 10)

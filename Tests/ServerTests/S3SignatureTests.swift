@@ -26,7 +26,7 @@ import Testing
             at: time)
     }
 
-    @Test("signature: that of each published example")
+    @Test("signature: each published example matches")
     func examples() {
         let start =
             "AWS4-HMAC-SHA256 Credential=AKIAIOSFODNN7EXAMPLE/20130524/us-east-1/s3/aws4_request, "
@@ -39,7 +39,7 @@ import Testing
                 + "34b48302e7b5fa45bde8084f4b7868a86f0a534bc59db6670ed5711ef69dc6f7")
     }
 
-    @Test("signature: bytes that mean something elsewhere are encoded, slashes of a path are not")
+    @Test("signature: reserved characters are encoded, except the slashes of a path")
     func encoding() {
         #expect(S3Signature.encoded("a b+c/é~", allowing: "/") == "a%20b%2Bc/%C3%A9~")
         #expect(S3Signature.encoded([("b", "/="), ("a", "")]) == "a=&b=%2F%3D")
@@ -58,7 +58,7 @@ import Testing
         }
     }
 
-    @Test("bucket: the variables that other tools know count, and no key is an error")
+    @Test("bucket: the standard environment variables apply, and a missing key is an error")
     func access() throws {
         let key = ["AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"]
         let plain = try BucketAccess(key)

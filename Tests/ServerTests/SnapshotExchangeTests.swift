@@ -1,4 +1,4 @@
-// SnapshotExchangeTests.swift: what a fetch that broke off leaves on the disk, and until when; who fetches too often.
+// SnapshotExchangeTests.swift: cleanup after an interrupted fetch, and detection of repeated fetches.
 // Belongs here: one end of a transfer. Never here: pages (StorageTests), whole transfers (Tests/Conformance).
 
 import Calls
@@ -32,9 +32,9 @@ import Transport
         return source.state.index
     }
 
-    /// Of scenario disk, seed 1000002: the checksums of the own pages are corrupted, and without this nothing ever adds
-    /// up.
-    @Test("fetch: nothing here is relied on after corruption, or when it seemed newer thrice")
+    /// From scenario disk, seed 1000002: the checksums of the own pages are corrupted, and without this nothing ever
+    /// adds up.
+    @Test("fetch: local pages are not trusted after corruption, or after three busy errors")
     func trust() {
         var corrupt = SnapshotTrust()
         #expect(corrupt.untrustedPages(nil) == nil)
@@ -48,7 +48,7 @@ import Transport
     }
 
     // To the member each of its snapshots looks like the first: it has forgotten the one before.
-    @Test("sending: a member that needs a snapshot soon after the last one is named, once for each")
+    @Test("sending: a member that soon needs another snapshot is logged, once per snapshot")
     func repeats() throws {
         let lines = LoggedLines()
         let repeats = RepeatedSnapshotDetector(lines.logger)
@@ -61,11 +61,11 @@ import Transport
         // Given a member that was sent a snapshot
         try ask(5, minute: 0)
         repeats.sent(100, to: 0xb2, at: Tick(milliseconds: 60_000))
-        // When it could not use it, or has lost pages, then nothing is said
+        // When it could not use it, or has lost pages, then nothing is logged
         try ask(5, minute: 2)
         try ask(100, wanted: [3], minute: 2)
         #expect(lines.all.isEmpty)
-        // But when it had it, and is behind again; that the connection breaks then is nothing new
+        // But it is logged when it installed it and lags again; a retry is not logged twice
         try ask(100, minute: 3)
         try ask(130, minute: 4)
         #expect(lines.all.count == 1)

@@ -134,7 +134,7 @@ import Transport
             configuration: configuration, directory: directory, logger: Self.logger,
             sink: try LogSink([]), audit: nil, ended: { _ in })
         asking.join()
-        // Then those for its life succeed, and no others
+        // Then only liveness probes succeed
         let early = responses.withLock { $0 }
         let succeeded = early.map { $0.hasPrefix("HTTP/1.1 200 ") }
         #expect(succeeded == [true, true, false, false, false])
@@ -170,12 +170,12 @@ import Transport
         // When it stops
         let began = MonotonicClock.nanoseconds
         check.stop()
-        // Then it does so long before the first question is given up
+        // Then it does so long before the first probe times out
         #expect(MonotonicClock.nanoseconds - began < 100_000_000_000)
         try group.syncShutdownGracefully()
     }
 
-    @Test("a question reaches a member though another connection led nowhere", arguments: [1, 2])
+    @Test("a request reaches a member although another connection to it fails", arguments: [1, 2])
     func otherConnection(number: Int) throws {
         // Given a proxy that leaves the first connection silent, or ends the second before the first is greeted
         let path = NSTemporaryDirectory() + "martlet-\(UUID().uuidString.prefix(8)).peers"

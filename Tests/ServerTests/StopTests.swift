@@ -28,7 +28,7 @@ import Testing
         #expect(waiter.read().contains("etcdserver: server stopped"))
     }
 
-    @Test("stop: before a new node begins in the process, no call is waited for")
+    @Test("stop: an in-process restart does not wait for calls")
     func restartInProcess() throws {
         // Calls would be waited for 2 s. A machine that is busy with other tests may need as long now and then.
         let isQuick = try (0..<30).contains { _ in try secondsToStop() < 2 }

@@ -32,7 +32,7 @@ import Testing
             }, keepaliveNanoseconds: Watchdog.checkIntervalNanoseconds
         ) { signs += 1 }
         var now: UInt64 = 0
-        // Looks count, not time: the machine was paused before each.
+        // Checks are counted, not time: the machine was paused before each.
         func look(responsive: [any EventLoop]) throws {
             now += 1000 * Watchdog.checkIntervalNanoseconds
             #expect(watchdog.turn(now: now) == now + Watchdog.checkIntervalNanoseconds)
@@ -42,7 +42,7 @@ import Testing
         try look(responsive: loops)
         let hang = StopSignal()
         loops[1].execute { _ = hang.pause(until: MonotonicClock.nanoseconds + 3_600_000_000_000) }
-        // When it was asked, and missed two looks; turns in between are none
+        // When it has missed two checks; turns in between do not count as checks
         for _ in 0..<3 { try look(responsive: [loops[0]]) }
         for early in 1...5 { watchdog.turn(now: now + UInt64(early)) }
         // Then it may still be at work
@@ -52,7 +52,7 @@ import Testing
         for _ in 0..<3 { try look(responsive: [loops[0]]) }
         #expect(status.hungLoop == 1)
         #expect(signs == 4)
-        // And once it goes on all is well
+        // And once it continues all is well
         hang.trigger()
         try loops[1].submit {}.wait()
         try look(responsive: loops)

@@ -1,4 +1,4 @@
-// AuthTests.swift: who calls and what that allows, rule by rule, where a real client can't look.
+// AuthTests.swift: authentication and authorization rules that a real client cannot observe.
 // Belongs here: the table of needs, races with changes, what travels between members, bounds. Never here: what clients
 // see (Tests/Conformance/test_auth*.py), random requests (AuthRandomTests), when logins end (LoginClockTests).
 // Source: Rules.md A.
@@ -14,7 +14,7 @@ import Testing
 @testable import Services
 
 @Suite struct AuthTests {
-    // MARK: the table of needs
+    // MARK: the table of required permissions
 
     @Test("table: login, auth status, health and methods that only call others need no user")
     func open() {
@@ -151,7 +151,7 @@ import Testing
         #expect(refusal(rig, addRole, by: Self.root) == nil)
     }
 
-    @Test("execution: a refusal writes nothing, and takes nothing else of its batch with it")
+    @Test("execution: a refused request writes nothing, and does not affect the rest of its batch")
     func refusalInBatch() throws {
         let rig = try executor()
         #expect(refusal(rig, .put("a", "1"), by: Self.root) == nil)
@@ -160,7 +160,7 @@ import Testing
         #expect(try rig.content() == ["a=1@2"])
     }
 
-    @Test("execution: members need no user for what they do on their own")
+    @Test("execution: a member's internal requests need no user")
     func members() throws {
         let rig = try executor()
         let publish = ReplicaRequest.Body.publishMember(PublishMemberRequest(id: 1))
@@ -170,7 +170,7 @@ import Testing
         #expect(refusal(rig, promote, by: .member) == .memberNotFound)
     }
 
-    @Test("execution: a login is void if the password changed after it was looked at")
+    @Test("execution: a login fails if the password changed after it was verified")
     func loginRace() throws {
         let rig = try executor()
         let login = LoginRequest(
@@ -223,7 +223,7 @@ import Testing
 
     // MARK: between members
 
-    @Test("forwarding: the user travels, and what the leader is asked for")
+    @Test("forwarding: the caller and each auth command round-trip")
     func forwarding() throws {
         let commands: [AuthCommand] = [
             .enable, .disable, .addUser(AuthUserAddRequest(name: "u", hashedPassword: "h")),
@@ -275,7 +275,7 @@ import Testing
         #expect(rig.call(.authenticate, login, token: "abcdefghijklmnop.1").status == .ok)
     }
 
-    @Test("token: of a login that this member has yet to apply, it waits in order, and then counts")
+    @Test("token: calls whose login is not applied here yet wait in order, and are then checked")
     func tokenAhead() throws {
         let rig = try GuardedRig.enabled()
         let token = try #require(rig.logIn("root", "r"))
@@ -329,8 +329,7 @@ import Testing
         #expect(rig.router.waiting.isEmpty)
     }
 
-    @Test(
-        "token: used again and again it is looked up once, and the leader hears of it now and then")
+    @Test("token: repeated use needs one lookup, and is reported to the leader periodically")
     func renewals() throws {
         let rig = try GuardedRig.enabled()
         let token = try #require(rig.logIn("root", "r"))
@@ -349,7 +348,7 @@ import Testing
     }
 
     /// With several, each spelling is looked up separately, and reported to the leader as a use.
-    @Test("token: it has one spelling")
+    @Test("token: only the canonical encoding is accepted")
     func spelling() throws {
         let rig = try GuardedRig.enabled()
         let token = try #require(rig.logIn("root", "r"))
@@ -374,7 +373,8 @@ import Testing
 
     // MARK: certificates and JWT
 
-    @Test("certificate: its name counts where the operator says so, and never against a token")
+    @Test(
+        "certificate: its common name is the user if that is enabled, and a token takes precedence")
     func commonName() throws {
         for trusts in [true, false] {
             let rig = try GuardedRig.enabled(

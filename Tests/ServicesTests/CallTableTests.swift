@@ -33,7 +33,7 @@ import Testing
         #expect(table.count == 0)
     }
 
-    @Test("L3: responses about a lease keep their order, and hold up none about another")
+    @Test("L3: responses for one lease keep their order, and do not block other leases")
     func keepAliveOrder() {
         let stream = KeepAliveStream(call: FakeCall())
         let numbers = [7, 8, 7, 8].map { stream.addRequest($0) }
@@ -73,7 +73,7 @@ import Testing
             _ = table.take(first)
             #expect((load.requestCount, load.byteCount) == (1, 20))
         }
-        // The place is used again, for a call that does not count.
+        // The slot is used again, for a call that does not count.
         let uncounted = table.insert(FakeCall(), .unary, deadline: Self.tick(9))
         #expect(uncounted.slot == first.slot)
         #expect(table.take(uncounted) != nil)

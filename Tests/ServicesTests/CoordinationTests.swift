@@ -109,7 +109,9 @@ import Testing
         #expect(try keys(rig) == ["a/10"])
     }
 
-    @Test("X1, X2: the same where the first call waited, and its turn came as it left")
+    @Test(
+        "X1, X2: the second call keeps the lock if the first is canceled just as it would acquire it"
+    )
     func asksAgainInTurn() throws {
         let rig = try RouterRig()
         grant(rig, 0x10)
@@ -137,7 +139,7 @@ import Testing
         #expect(try keys(rig) == ["a/-ff"])
     }
 
-    @Test("X1, X2: one that leaves takes nothing from the holder of the same lease")
+    @Test("X1, X2: a canceled call does not release a lock that is held with the same lease")
     func leavesHolding() throws {
         let rig = try RouterRig()
         grant(rig, 0x10)
@@ -149,7 +151,7 @@ import Testing
         #expect(try keys(rig) == ["a/10"])
     }
 
-    @Test("X2: without a lease there is one of 60 seconds")
+    @Test("X2: a call without a lease gets a lease of 60 seconds")
     func ownLease() throws {
         let rig = try RouterRig()
         let call = rig.call(.lock, lock("a", lease: 0))
@@ -176,7 +178,7 @@ import Testing
         #expect(full.status == RPCStatus(.unknown, EtcdError.tooManyRequests.rawValue))
     }
 
-    @Test("X4, X5, X7: without the leader's key nothing is proclaimed or given up")
+    @Test("X4, X5, X7: proclaim and resign require the leader's key")
     func leaderField() throws {
         let rig = try RouterRig()
         for (method, message) in [
@@ -211,7 +213,7 @@ import Testing
         #expect(try keys(rig).isEmpty)
     }
 
-    @Test("X6: an observer hears of the first leader and of each change, and leaves no watch")
+    @Test("X6: an observer gets the first leader and each change, and leaks no watch")
     func observes() throws {
         let rig = try RouterRig()
         grant(rig, 0x10)
@@ -236,7 +238,7 @@ import Testing
     }
 
     // Without this, it is elected with its old value, and proclaims the new one after that.
-    @Test("X4: a candidate that asks again with another value is announced with that one alone")
+    @Test("X4: a candidate that campaigns again is announced only with its new value")
     func campaignsAgain() throws {
         let rig = try RouterRig()
         grant(rig, 0x10)

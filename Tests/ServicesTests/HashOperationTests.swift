@@ -79,7 +79,7 @@ import TestSupport
         #expect(try ReplicaRig.started().hashKV().hash == Self.checksum(Self.bucket))
     }
 
-    @Test("hash: of what is compacted only what is still needed counts, removed already or not")
+    @Test("hash: compacted rows are excluded, whether or not they are physically removed")
     func compacted() throws {
         // Given a compaction of which no row, some rows, all rows are gone
         let rig = try ReplicaRig.started {

@@ -1,4 +1,4 @@
-// JWTCallTests.swift: what becomes of calls whose tokens say for themselves what they are good for.
+// JWTCallTests.swift: calls that are authenticated with a JWT.
 // Belongs here: tokens that end, or that users change behind. Never here: the tokens' form (AuthTests.swift).
 
 import Testing
@@ -45,7 +45,7 @@ import Testing
         #expect(put.status == EtcdError.authRevisionOld.status)
     }
 
-    @Test("X2: one whose token ends while it waits for a lock leaves no key that others wait for")
+    @Test("X2: a lock waiter whose token expires leaves no key that blocks others")
     func endedWhileWaiting() throws {
         let rig = try guarded()
         let old = try #require(rig.logIn("root", "r"))

@@ -12,7 +12,7 @@ import Testing
 @testable import Services
 
 @Suite struct MaintenanceServiceTests {
-    @Test("M9: only the leader hands leadership over")
+    @Test("M9: only the leader transfers leadership")
     func moveLeader() throws {
         let rig = try RouterRig()
         let request = MoveLeaderRequest.with { $0.targetID = 7 }.encoded()
@@ -37,7 +37,7 @@ import Testing
     }
 
     @Test(
-        "M10: no version is older than this one",
+        "M10: every downgrade target is refused",
         arguments: [
             ("3.5", EtcdError.invalidDowngradeVersion), ("3.5.1", .invalidDowngradeVersion),
             ("3", .wrongDowngradeVersionFormat), ("three", .wrongDowngradeVersionFormat),
@@ -48,7 +48,7 @@ import Testing
         #expect(rig.call(.downgrade, request.encoded()).status == error.status)
     }
 
-    @Test("G16: the server as a whole serves, and no part of it is known by a name")
+    @Test("G16: the health check reports the whole server as serving, and knows no named service")
     func health() throws {
         let rig = try RouterRig()
         #expect(rig.call(.healthCheck, []).messages == [[8, 1]])

@@ -47,14 +47,14 @@ import Testing
         {
             #expect(!PasswordHash.matches([], Array(text.utf8)))
         }
-        // A stranger's password is compared at the cost that users have.
+        // An unknown user's password is compared at the cost that users have.
         for (cost, start) in [(4, "$2a$04$"), (12, "$2a$12$")] {
             let nobody = PasswordHash.dummy(cost: cost)
             #expect(PasswordHash.isHash(nobody) && nobody.starts(with: start.utf8))
         }
     }
 
-    @Test("login: a name that there is not costs as much as a wrong password, and a right one once")
+    @Test("login: an unknown user costs as much as a wrong password; a correct one is hashed once")
     func cost() throws {
         let rig = try GuardedRig.enabled()
         func turns(_ name: String, _ password: String) -> (hashes: Bool, status: RPCStatus?) {
@@ -115,7 +115,7 @@ import Testing
         #expect(calls.allSatisfy { $0.finalStatus == .ok })
     }
 
-    @Test("login: of calls that wait for one hash, any may leave")
+    @Test("login: any of the calls that wait for one hash can be canceled")
     func leaving() throws {
         let rig = try GuardedRig.enabled()
         let request = AuthenticateRequest(name: "root", password: "r").encoded()
@@ -128,7 +128,7 @@ import Testing
         #expect(calls.map(\.status) == expected)
     }
 
-    @Test("login: event loops share what they know of passwords, and a hash that is under way")
+    @Test("login: event loops share the password cache and hashes in progress")
     func loops() throws {
         // Both draw the same numbers, so their users have the same hashes, as on two loops of one member.
         let settings = AuthSettings(bcryptCost: 4)
@@ -169,9 +169,8 @@ import Testing
         #expect(memory.renewIfPresent(digest(2), now: now))
     }
 
-    /// Without this, 64 wrong passwords of one host take all places, and a right one of another host is refused at
-    /// once.
-    @Test("login: one host has only its share of the places for different passwords")
+    /// Without this, 64 wrong passwords of one host take all slots, and a right one of another host is refused at once.
+    @Test("login: one host gets only its share of the hashing slots")
     func share() throws {
         let rig = try GuardedRig.enabled()
         func logIn(_ password: String, from address: String) -> CountedCall {
@@ -197,7 +196,7 @@ import Testing
         #expect(later.finalStatus == failed)
     }
 
-    @Test("login: nothing is hashed for a call that has ended, whose place is taken until its turn")
+    @Test("login: a canceled call is not hashed, and holds its slot until it is dequeued")
     func abandoned() throws {
         let rig = try GuardedRig.enabled()
         let call = FakeCall()
@@ -231,7 +230,7 @@ import Testing
         #expect(take() != nil)
     }
 
-    @Test("login: so many different passwords wait at a time, wherever they come from")
+    @Test("login: the number of distinct passwords waiting is bounded across all hosts")
     func places() {
         let places = HashingSlots()
         let taken = (0..<100).filter {
@@ -241,7 +240,7 @@ import Testing
         #expect(taken.count == AuthLimits.hashesWaitingMax)
     }
 
-    @Test("hashing is no service for strangers")
+    @Test("an unauthenticated request to add a user triggers no hashing")
     func noHashForStrangers() throws {
         let rig = try GuardedRig.enabled()
         let call = FakeCall()
@@ -250,7 +249,7 @@ import Testing
         #expect(!rig.loop.runTurn())
     }
 
-    @Test("a password does not leave the member that was asked")
+    @Test("a plaintext password never leaves the member that received it")
     func passwordsStay() throws {
         let rig = try GuardedRig.enabled()
         let root = try #require(rig.logIn("root", "r"))

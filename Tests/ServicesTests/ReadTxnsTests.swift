@@ -23,8 +23,7 @@ import Testing
         return (ReadTxns(context, rig.router.replicaClient, rig.router.auth), rig)
     }
 
-    @Test(
-        "one that looks at single keys is served at once, one with a list in a step of the loop")
+    @Test("a transaction on single keys is served at once, and one with a range in a later step")
     func steps() throws {
         let (txns, rig) = try Self.made()
         let (single, list) = (FakeCall(), FakeCall())

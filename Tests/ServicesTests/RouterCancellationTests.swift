@@ -51,7 +51,7 @@ import Testing
         #expect(responseCount() == 100)
     }
 
-    @Test("a watch stream that sent what cannot be read ends, and its watches with it")
+    @Test("a malformed message closes a watch stream and its watches")
     func badMessage() throws {
         let rig = try RouterRig()
         let call = watch(rig, key: "k")
@@ -90,7 +90,7 @@ import Testing
         #expect(unsure.status == EtcdError.timeout.status)
     }
 
-    @Test("G20: a write whose client's deadline passed without a leader is not for the next one")
+    @Test("G20: a write that timed out without a leader is not sent to the next leader")
     func deadlineWithoutLeader() throws {
         let cluster = try ClusterWorld(3)
         let leader = try #require(cluster.awaitLeader())
@@ -101,7 +101,7 @@ import Testing
         #expect(cluster[place].status.leader == nil)
         let rig = RouterRig(beside: cluster[place])
         rig.loop.pass(milliseconds: cluster.now)
-        // When clients ask it who have half a second, or a minute
+        // When clients call it with timeouts of half a second and a minute
         for (key, patience) in [("a", 500), ("b", 60_000), ("c", 500)] as [(Bytes, UInt64)] {
             let call = FakeCall()
             call.expires = rig.loop.now.advanced(milliseconds: patience)
@@ -114,7 +114,7 @@ import Testing
         #expect(try cluster[place].content().keys.keys.sorted() == ["b"])
     }
 
-    @Test("G20: only calls that change nothing end so that Go's client makes them again")
+    @Test("G20: only calls that change nothing fail with an error that Go's client retries")
     func deadlines() {
         let changes: [Etcd.Method] = [.put, .txn, .leaseGrant, .memberAdd, .userAdd, .unlock]
         #expect(changes.allSatisfy { $0.deadlineError == .timeout })
@@ -122,7 +122,7 @@ import Testing
         #expect(others.allSatisfy { $0.deadlineError == .contextDeadlineExceeded })
     }
 
-    @Test("a write that fails for want of a leader or a quorum is a failed proposal, once")
+    @Test("a write that fails for lack of a leader or a quorum is a failed proposal, once")
     func failedProposals() throws {
         let rig = try RouterRig()
         let status = rig.rig.status
@@ -149,7 +149,7 @@ import Testing
         #expect(status.failedProposals == 2)
     }
 
-    @Test("reads that wait in vain for a read index count as one that failed")
+    @Test("reads that time out waiting for a read index count as one failure")
     func missedReadIndex() throws {
         let rig = try RouterRig()
         rig.rig.status.leadsAsSoleVoter = false
@@ -161,7 +161,7 @@ import Testing
         #expect(rig.rig.status.failedProposals == 0)
     }
 
-    @Test("G9: without a leader streams that need one end, with all that was kept for them")
+    @Test("G9: without a leader, streams that require one are closed and their state is freed")
     func noLeader() throws {
         let rig = try RouterRig()
         let watching = watch(rig, key: "k", needsLeader: true)
@@ -182,9 +182,7 @@ import Testing
         put(rig, "e/1", "v")
     }
 
-    @Test(
-        "G9: who comes while the next leader is chosen is let in, and refused an election timeout later"
-    )
+    @Test("G9: new streams are accepted during an election, and refused after an election timeout")
     func arrivalBetweenLeaders() throws {
         let rig = try RouterRig()
         rig.rig.status.leaderLostAt = rig.loop.now
@@ -198,7 +196,7 @@ import Testing
         #expect(early.isOpen)
     }
 
-    @Test("G9: a leader lost while no stream was open counts for none that came later")
+    @Test("G9: a leader loss while no stream was open does not affect later streams")
     func formerLoss() throws {
         let rig = try RouterRig()
         let leader = rig.rig.status.leader
@@ -299,7 +297,7 @@ import Testing
         #expect((other.requestCount, other.byteCount) == (0, 0))
     }
 
-    @Test("a full queue of the replica refuses a subscription, which is asked for again")
+    @Test("a subscription that the replica's full queue refuses is retried")
     func subscription() throws {
         let rig = try RouterRig()
         rig.loop.isQueueFull = true
@@ -430,7 +428,7 @@ import Testing
             #expect(call.work.isNone, "\(requests)")
         }
 
-        // Watches that go on, and such as the server refused.
+        // Watches that continue, and such as the server refused.
         let others: [(requests: [WatchRequest], answers: Int)] = [
             ([create], 1), ([create, create, cancel], 3), ([create, compacted], 3), ([refused], 1),
             ([create, cancel, refused], 3), ([compacted, refused], 3),
@@ -463,7 +461,7 @@ import Testing
         #expect(call.status == .ok)
     }
 
-    @Test("a read whose client went while it was given a reader passes it on")
+    @Test("a read that is canceled as it gets a reader passes the reader to the next one")
     func readerForwarded() throws {
         let rig = try RouterRig()
         put(rig, "k", "v")

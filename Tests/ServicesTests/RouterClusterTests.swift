@@ -60,7 +60,7 @@ import Testing
         #expect(promote.id == 5)
     }
 
-    @Test("K1: the list is read where it is asked for; only linearizable asks for a quorum")
+    @Test("K1: the member list is read locally; only a linearizable request needs a quorum")
     func list() throws {
         let rig = try RouterRig()
         let local = rig.call(.memberList, [])
@@ -78,7 +78,7 @@ import Testing
         #expect(rig.call(.memberList, []).messages.count == 1)
     }
 
-    // Without this, balancers go on sending clients to it.
+    // Without this, balancers continue sending clients to it.
     @Test("K8: a learner refuses health checks but reports its status")
     func learner() throws {
         let rig = try RouterRig()
@@ -89,7 +89,7 @@ import Testing
         #expect(rig.call(.status, []).status == .ok)
     }
 
-    @Test("end to end: a sole member adds another, and lists it once the change is agreed")
+    @Test("end to end: a single node adds another, and lists it once the change is committed")
     func addAndList() throws {
         let rig = try RouterRig()
         let outcome = rig.rig.ask(

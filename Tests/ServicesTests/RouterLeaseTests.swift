@@ -14,7 +14,7 @@ import Testing
     /// How a list of these leases ends: each is a message in field 2, with its id in field 1.
     private static func list(_ ids: [UInt8]) -> [UInt8] { ids.flatMap { [0x12, 2, 8, $0] } }
 
-    @Test("L5: without a leader the leases are read here, the shortest first")
+    @Test("L5: without a leader, leases are listed locally, the shortest first")
     func withoutLeader() throws {
         let rig = try RouterRig()
         for (id, ttl) in [(5, 500), (6, 100), (7, 900)] as [(Int64, Int64)] {
@@ -27,7 +27,7 @@ import Testing
         #expect(rig.loop.takeSubmitted().isEmpty)
     }
 
-    @Test("A8: it takes a user who may read every key of every lease, there too")
+    @Test("A8: listing leases locally also requires read permission for all their keys")
     func access() throws {
         let rig = try GuardedRig.enabled()
         let root = try #require(rig.logIn("root", "r"))
@@ -50,7 +50,7 @@ import Testing
     }
 
     // Without this, the replica of the leader reads them all in one go, and is unresponsive meanwhile.
-    @Test("A8: on a leader the keys are looked at here, too, and some at a time")
+    @Test("A8: on a leader, too, the router checks the lease keys, in steps")
     func accessOnLeader() throws {
         // Given leases with more keys than one step looks at
         let rig = try GuardedRig.enabled()

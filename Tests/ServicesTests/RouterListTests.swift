@@ -26,7 +26,7 @@ import Testing
         for number in 0..<Self.keys { _ = rig.rig.ask(.put("k\(number)", value)) }
     }
 
-    /// Asks for all keys, as a client that takes nothing yet.
+    /// Asks for all keys, as a client that reads nothing yet.
     private func stalled(_ rig: RouterRig) -> FakeCall {
         let call = FakeCall()
         call.bufferedBytes = 1 << 30
@@ -146,7 +146,7 @@ import Testing
 
     // Without this, pages that change meanwhile are not used again before its end: 84 MB a second on a busy leader.
     @Test(
-        "a list that takes several steps keeps no old pages between them, and is one of its revision",
+        "a list in several steps pins no old pages between them, and stays at its revision",
         arguments: [
             RangeRequest(key: "k", rangeEnd: "l", revision: 2),
             RangeRequest(key: "k", rangeEnd: "l", limit: 2_000, revision: 2),
@@ -188,7 +188,7 @@ import Testing
 
     // Without this, each page that changes meanwhile keeps an old version, until a follower takes no entries any more.
     @Test(
-        "a read in many steps ends once its state keeps too much in memory, if it has taken long",
+        "a long-running read is canceled once it pins too much memory",
         arguments: [true, false])
     func tooMuchKept(isHash: Bool) throws {
         // Given a read between two steps
@@ -207,7 +207,7 @@ import Testing
         #expect(rig.rig.pages.overlayBytes > limits.snapshotOverlayBytesMax)
         rig.loop.pass(milliseconds: 1000)
         #expect(rig.loop.runTurn())
-        // Then it ends, and lets all of it go
+        // Then it is canceled, and releases its pages
         #expect(call.status == LongReads.readTooSlow)
         rig.rig.pages.collect()
         #expect(rig.rig.pages.overlayBytes < limits.snapshotOverlayBytesMax)
@@ -309,7 +309,7 @@ import Testing
     }
 
     @Test(
-        "a list lets its state go when its client takes nothing for long, or it keeps too much in memory",
+        "a list unpins its state if its client stalls, or if it pins too much memory",
         arguments: [(256 << 20, 31), (128 << 10, 1)])
     func lettingGo(bytes: Int, seconds: Int) throws {
         var limits = RouterLimits()
@@ -328,7 +328,7 @@ import Testing
         rig.loop.forget()
     }
 
-    @Test("a list that waits for memory gets that of a client that takes nothing")
+    @Test("a list that waits for memory reclaims it from a stalled client")
     func waiting() throws {
         var limits = RouterLimits()
         (limits.partsHeldBytesMax, limits.partsEncodedBytesMax) = (1, 0)

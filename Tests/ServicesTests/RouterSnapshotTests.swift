@@ -10,7 +10,7 @@ import Testing
 @testable import Services
 
 @Suite struct RouterSnapshotTests {
-    /// Begins a snapshot whose client takes nothing.
+    /// Begins a snapshot whose client reads nothing.
     private func stalled(_ rig: RouterRig) -> FakeCall {
         let call = FakeCall()
         call.bufferedBytes = 1 << 30
@@ -40,7 +40,7 @@ import Testing
         rig.loop.forget()
     }
 
-    @Test("snapshots: one too many is refused at once, or gets the place of a client that is stuck")
+    @Test("snapshots: one beyond the limit is refused at once, or evicts a stalled client")
     func bounded() throws {
         let rig = try RouterRig()
         let calls = (0..<LongReadQueue.snapshotsMax).map { _ in stalled(rig) }
@@ -60,7 +60,7 @@ import Testing
     }
 
     @Test(
-        "snapshots: one that keeps too much in memory ends, and sooner if its client takes nothing",
+        "snapshots: one that pins too much memory is canceled, sooner if its client stalls",
         arguments: [(64 << 10, 1), (512 << 10, 30)])
     func slowClient(bytes: Int, seconds: Int) throws {
         var limits = RouterLimits()

@@ -116,7 +116,7 @@ import Testing
         let call = rig.call(.snapshot, message)
         var turns = 0
         while call.isOpen {
-            // Now and then the client takes nothing for a while.
+            // Now and then the client reads nothing for a while.
             call.bufferedBytes = turns % 5 == 3 ? 1 << 30 : 0
             turns += 1
             if call.bufferedBytes == 0 { rig.router.drained(call.work) }
@@ -141,7 +141,7 @@ import Testing
     }
 
     @Test(
-        "snapshots: the file is the store as it was when it was asked for, whatever is written meanwhile",
+        "snapshots: the file has the state at the time of the request, despite concurrent writes",
         arguments: 0..<6)
     func state(seed: UInt64) throws {
         let rig = try RouterRig()
@@ -174,7 +174,7 @@ import Testing
         rig.loop.forget()
     }
 
-    @Test("snapshots: SQLite's file comes if the server is set to it, or the request asks for it")
+    @Test("snapshots: the SQLite format is sent if it is configured or requested")
     func sqlite() throws {
         for asks in [false, true] {
             var limits = RouterLimits()

@@ -24,7 +24,7 @@ import Testing
         return rig
     }
 
-    /// Applies requests before all that the event loop has submitted, and then lets the loop go on.
+    /// Applies requests before all that the event loop has submitted, and then lets the loop continue.
     private func catchUp(_ rig: GuardedRig, with bodies: ReplicaRequest.Body...) {
         for body in bodies {
             rig.rig.send(body, by: Self.root)
@@ -97,7 +97,7 @@ import Testing
         #expect(call.messages.contains { $0.contains(Self.secret) })
     }
 
-    @Test("an unconfirmed watch goes on if the new permissions allow it")
+    @Test("an unconfirmed watch continues if the new permissions allow it")
     func permittedWatch() throws {
         let rig = try follower()
         let call = FakeCall()

@@ -19,9 +19,7 @@ import Testing
         return command
     }
 
-    @Test(
-        "API v2: an older release that leads takes a change for the end of lease 0, which there never is"
-    )
+    @Test("API v2: an older leader decodes a change as a revocation of the nonexistent lease 0")
     func oldLeader() throws {
         var table = ForwardTable(seed: 1)
         let request = ReplicaRequest(origin: .replica, body: .v2(Self.command()), byteCount: 9)
@@ -31,7 +29,7 @@ import Testing
             return
         }
         #expect(received == Self.command())
-        // What it does not know it passes over.
+        // It skips unknown fields.
         fields.extendedKind = nil
         guard case .leaseRevoke(let revoked) = try fields.body() else {
             Issue.record("an older release can't read it")

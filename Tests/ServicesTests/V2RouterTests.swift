@@ -58,7 +58,7 @@ import Testing
         #expect(ends == 1)
     }
 
-    @Test("API v2 with users of v3: a JWT does not keep a former password good")
+    @Test("API v2 with users of v3: a JWT does not keep a former password valid")
     func formerPassword() throws {
         let method = try #require(JWTMethod("HS256"))
         let key = JWTKey(secret: Array("secret".utf8), method: method)

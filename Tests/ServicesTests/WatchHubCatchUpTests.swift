@@ -82,7 +82,7 @@ import TestSupport
     }
 
     // Without this, each change is read forty times where ten thousand are behind, and writes outrun them all.
-    @Test("catch-up: the more watches there are that want little, the more share the reading")
+    @Test("catch-up: more watches share a read if each matches few events")
     func manyWatches() throws {
         let world = try WatchWorld()
         for number in 0..<100 { world.put("k", "\(number)") }
@@ -94,7 +94,7 @@ import TestSupport
         #expect(world.hub.changesRead == 4 * 100)
     }
 
-    @Test("catch-up: of many watches that want much only so many share it, and get more at a time")
+    @Test("catch-up: watches with many events share reads in limited groups, for larger responses")
     func manyWatchesOfAll() throws {
         let world = try WatchWorld()
         for _ in 0..<20 { world.put("k", String(repeating: "v", count: 1_000)) }
@@ -152,7 +152,7 @@ import TestSupport
     }
 
     // Without this, one that is behind waits for as long as others of its stream have events.
-    @Test("catch-up: a stream that was full takes nothing more until it is drained, then all")
+    @Test("catch-up: a full stream gets nothing until it is drained, and then gets all events")
     func untilDrained() throws {
         // Given a watch that fell behind, and another one whose key changes while its client reads
         let world = try WatchWorld()
@@ -183,7 +183,7 @@ import TestSupport
         #expect(try stream.revisions(0) == [3, 4])
     }
 
-    @Test("catch-up: a watch that is nearly there does not wait for one that is far behind")
+    @Test("catch-up: a watch that is nearly synced does not wait for one that is far behind")
     func nearlyThere() throws {
         let world = try Self.world()
         let (far, near) = (world.stream(), world.stream())
@@ -227,7 +227,7 @@ import TestSupport
         #expect(world.hub.sweepCount == 1)
     }
 
-    @Test("catch-up: a large revision that many want is sent in several turns")
+    @Test("catch-up: a large revision that many watches match is sent in several turns")
     func largeRevision() throws {
         let world = try WatchWorld()
         world.put("k", String(repeating: "v", count: 60_000))
@@ -266,7 +266,7 @@ import TestSupport
 
     // Without this, each of them reads it again.
     @Test(
-        "catch-up: a large revision is read once for all, unless too many want it",
+        "catch-up: a large revision is read once, unless too many watches match it",
         arguments: [true, false])
     func largeRevisionOnce(hasCapacity: Bool) throws {
         // Given a deletion of more keys than a step reads, and of more bytes than a turn sends to all
@@ -286,7 +286,7 @@ import TestSupport
 
     // Without this, all of them are read in one go, while every other client of the loop waits.
     @Test(
-        "catch-up: former values of a large deletion are read in steps, and sent together",
+        "catch-up: previous values of a large deletion are read in steps, and sent together",
         arguments: [true, false])
     func coldDeletion(isLive: Bool) throws {
         let world = try WatchWorld.cold(putting: (100..<400).map { "k\($0)" })

@@ -56,8 +56,8 @@ import TestSupport
         #expect(responses.map { $0.header?.value.revision } == [2, 3, 4])
     }
 
-    // Some clients go on behind the header's revision when their stream breaks.
-    @Test("events: a step of catching up that ends early names how far it looked")
+    // Some clients resume after the header's revision when their stream breaks.
+    @Test("events: a catch-up step that ends early reports the last revision that it scanned")
     func unfinishedStep() throws {
         // Given more changes of other keys between two events than one step looks at
         let world = try WatchWorld()
@@ -75,7 +75,7 @@ import TestSupport
         #expect(responses.map { $0.header?.value.revision } == [4, 5])
     }
 
-    @Test("events: catching up names no revision that the loop was not handed yet")
+    @Test("events: catch-up reports no revision that has not been delivered to the loop")
     func storeAhead() throws {
         let world = try WatchWorld()
         world.put("k", "1")
@@ -176,7 +176,7 @@ import TestSupport
 
     // MARK: requests
 
-    @Test("create: ids are given in turn past those in use, and one in use is refused")
+    @Test("create: IDs are assigned in sequence, skipping used ones; a duplicate ID is refused")
     func ids() throws {
         let world = try WatchWorld()
         let stream = world.stream()

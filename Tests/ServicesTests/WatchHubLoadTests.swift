@@ -65,7 +65,7 @@ extension WatchWorld {
     }
 
     // Without this, ten thousand watches are sent sixty small events each before any client is heard again.
-    @Test("load: small responses fill a turn, too; the next begins once connections were looked at")
+    @Test("load: small responses also fill a turn, and connections are polled before the next")
     func manyResponses() throws {
         let world = try WatchWorld()
         world.hub.limits.turnBytesMax = 100 * WatchLimits.responseBytesMin
@@ -117,7 +117,7 @@ extension WatchWorld {
     }
 
     // Without this, each looks at all others, and at all watches that are behind.
-    @Test("load: a stream closes without a look at the others, or at watches that are behind")
+    @Test("load: closing a stream scans neither other streams nor lagging watches")
     func closing() throws {
         let world = try WatchWorld()
         let streams = (0..<5).map { _ in world.stream() }
@@ -143,10 +143,10 @@ extension WatchWorld {
 
     // Without this, each looks through all others, however many end with one connection.
     @Test(
-        "load: watches that are behind end with one look at them all",
+        "load: lagging watches are canceled in a single scan",
         arguments: [true, false])
     func endingBehind(isClosed: Bool) throws {
-        // Given streams that are full, and whose clients wait to hear how far they have seen everything
+        // Given full streams whose clients wait for a progress notification
         let world = try WatchWorld()
         let streams = (0..<20).map { _ in world.stream() }
         try Self.begin(world, streams)
@@ -163,7 +163,7 @@ extension WatchWorld {
         world.settle()
         #expect(world.hub.sweepCount == 1)
         #expect(world.rig.status.counts.slowWatchers.now == 1)
-        // Then that one goes on, and no other hears anything more
+        // Then that one continues, and no other hears anything more
         for stream in streams {
             stream.buffer(0)
             world.hub.drained(stream)
@@ -196,7 +196,7 @@ extension WatchWorld {
         for stream in streams { #expect(try stream.revisions() == [2]) }
     }
 
-    @Test("load: while clients have much to take, a large revision is read on without a pause")
+    @Test("load: a large revision is read without a pause even while clients have a backlog")
     func muchUntakenWithinRevision() throws {
         let world = try WatchWorld()
         world.hub.limits.unreadBytesMax = 100
@@ -225,12 +225,12 @@ extension WatchWorld {
         for stream in streams { #expect(try stream.revisions() == [2, 3, 4, 5, 6]) }
     }
 
-    // Without this, it is sent, and dropped by Transport; the client asks for it again, for ever.
+    // Without this, it is sent, and dropped by Transport; the client asks for it again, forever.
     @Test(
         "load: a revision too large for one message ends the watch without fragments, and no other",
         arguments: [true, false])
     func tooLargeRevision(isLive: Bool) throws {
-        // Given two watches with former values, and one without
+        // Given two watches with previous values, and one without
         let world = try WatchWorld(fragmentBytesMax: 4_000)
         (world.hub.limits.stepBytesMax, world.hub.limits.revisionBytesMax) = (10_000, 10_000)
         let value = String(repeating: "v", count: 3_000)
@@ -240,7 +240,7 @@ extension WatchWorld {
         try world.create(stream, key: "k", end: "l", previous: true, fragment: true)
         try world.create(stream, key: "k", end: "l")
         if isLive { world.settle() }
-        // When all keys are deleted, and the client asks how far it has seen everything
+        // When all keys are deleted, and the client requests a progress notification
         _ = world.rig.ask(.delete("k", end: "l"))
         try world.create(stream, key: "other")
         try world.hub.progress(on: stream)
@@ -251,11 +251,11 @@ extension WatchWorld {
         #expect(reported.allSatisfy { $0.canceled && $0.events.isEmpty })
         #expect(try stream.revisions(1) == [7, 7, 7, 7, 7])
         #expect(try stream.revisions(2) == [7, 7, 7, 7, 7])
-        // Then it hears that only after all of this
+        // Then the notification follows all of this
         #expect(responses.last?.watchID == -1)
     }
 
-    @Test("load: of a large deletion many watches note only so much, and keep no memory for it")
+    @Test("load: the matches of a large deletion are bounded, and their memory is freed")
     func largeDeletion() throws {
         let world = try WatchWorld()
         world.hub.limits.matchesMax = 5_000

@@ -72,7 +72,7 @@ final class WatchWorld {
         return true
     }
 
-    /// Moves everything until nothing moves any more.
+    /// Moves everything until idle.
     func settle() {
         var moves = true
         while moves {
@@ -195,7 +195,7 @@ extension WatchStream {
         world.settle()
         #expect(try slow.revisions().isEmpty)
         #expect(try quick.revisions() == [2, 3, 4, 5, 6])
-        // Being drained for a moment is enough to go on later
+        // Being drained for a moment is enough to continue later
         world.hub.drained(slow)
         world.settle()
         #expect(try slow.revisions().isEmpty)
@@ -235,7 +235,8 @@ extension WatchStream {
         #expect(world.hub.watcherCount == 1)
     }
 
-    @Test("watch: a start below the compacted revision is created, then ended; at it, served")
+    @Test(
+        "watch: a start below the compacted revision is created and canceled; one at it is served")
     func compactedStart() throws {
         let world = try WatchWorld()
         for number in 0..<5 { world.put("k", "\(number)") }
@@ -250,7 +251,7 @@ extension WatchStream {
         #expect(try stream.revisions(1) == [4, 5, 6])
     }
 
-    @Test("watch: one of the future stays silent until its revision is reached")
+    @Test("watch: a watch on a future revision gets no events until that revision")
     func future() throws {
         let world = try WatchWorld()
         let stream = world.stream()
@@ -272,7 +273,7 @@ extension WatchStream {
     // MARK: progress
 
     // A client reads the newest state, and asks whether its watches have caught up: an older response is useless.
-    @Test("W15: progress that is asked for names no older revision than the member has shown")
+    @Test("W15: requested progress is never older than a revision that the member has served")
     func progressOnRequest() throws {
         let world = try WatchWorld()
         let stream = world.stream()
@@ -294,7 +295,7 @@ extension WatchStream {
         #expect(try stream.responses().map(\.watchID) == [0, 0, -1, -1])
     }
 
-    @Test("progress: asked for before a new watch has caught up, it comes once it has, and once")
+    @Test("progress: a request before a new watch has caught up gets one response afterward")
     func progressOfNewWatch() throws {
         let world = try WatchWorld()
         let stream = world.stream()
@@ -355,9 +356,7 @@ extension WatchStream {
         #expect(try stream.responses().suffix(2).map(\.watchID) == [0, -1])
     }
 
-    @Test(
-        "progress: an idle watch hears of the revision each interval, a busy one does not"
-    )
+    @Test("progress: an idle watch gets a notification each interval, and a busy one does not")
     func progressNotify() throws {
         let world = try WatchWorld()
         let stream = world.stream()
@@ -404,9 +403,7 @@ extension WatchStream {
         #expect(try first.revisions().isEmpty)
     }
 
-    @Test(
-        "subscription: a full queue is asked again, and nothing is lost meanwhile"
-    )
+    @Test("subscription: it is retried if the queue is full, and no event is lost")
     func queueFull() throws {
         let world = try WatchWorld()
         let stream = world.stream()

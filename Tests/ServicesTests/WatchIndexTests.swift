@@ -103,7 +103,7 @@ import Testing
     }
 
     @Test(
-        "index: a range among many comes and goes almost as quickly as among few",
+        "index: inserting and removing a range is almost as fast among many as among few",
         arguments: [true, false])
     func manyRanges(ascending: Bool) {
         // A stream that closes takes its watches out in the order of their creation.

@@ -1,4 +1,4 @@
-// BootstrapPlanTests.swift: how a member begins, by its settings, its directory and what others say.
+// BootstrapPlanTests.swift: how a member starts, given its settings, its directory and its peers' responses.
 // Belongs here: decisions and the texts of refusals. Never here: flags (ConfigurationPeerTests).
 // Source: Rules.md G17, K5, K9, K10; ids and texts of etcd 3.5.16.
 
@@ -103,8 +103,7 @@ import Testing
         #expect(try BootstrapPlan.decide(settings("a"), running: others) == plan)
     }
 
-    @Test(
-        "found: an id that the others know as started is refused, and the text says how to rejoin")
+    @Test("bootstrap: an ID that peers know as started is refused, with advice on rejoining")
     func alreadyBootstrapped() throws {
         let plan = try BootstrapPlan.decide(settings("a"), running: nil)
         guard case .bootstrap(let identity, let members) = plan else { return }
@@ -300,7 +299,7 @@ import Testing
         #expect(text(odd).contains("no member has the URLs http://c:1"))
     }
 
-    @Test("join: only the leader is believed that a member never started")
+    @Test("join: only the leader can confirm that a member never started")
     func oldTable() throws {
         let joiner = try settings("b", "--initial-cluster-state=existing")
         var response = running(started: ["a", "c"])
@@ -316,7 +315,7 @@ import Testing
         }
     }
 
-    @Test("join: alone, the text says that the other members have to be given")
+    @Test("join: without other members, the error says that they must be listed")
     func alone() throws {
         let configuration = try loadConfiguration("--initial-cluster-state=existing").configuration
         let text = refusal(configuration, nil).map { "\($0)" } ?? ""

@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test(
-        "values: what has no effect here is warned of once, and the start goes on",
+        "values: a setting without effect causes one warning, and startup continues",
         arguments: [
             ["--experimental-enable-v2v3=/p"], ["--v2-deprecation=write-only"],
             ["--experimental-enable-v2v3=/p", "--v2-deprecation=gone"],
@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test(
-        "values: etcd's other forms and its stand-ins for a default are taken in silence",
+        "values: etcd's alternative forms and placeholders for defaults cause no warning",
         arguments: [
             (["--max-txn-ops=0x80"], []), (["--quota-backend-bytes=0x0"], []),
             (["--max-concurrent-streams=0"], []), (["--auth-token-ttl=0"], []),
@@ -58,7 +58,7 @@ import Testing
         #expect(try loaded.configuration == load(usual).configuration)
     }
 
-    @Test("requests: a limit above ours is ours")
+    @Test("requests: a size limit above the maximum is clamped, with a warning")
     func requests() throws {
         let loaded = try load(["--max-request-bytes=33554432"])
         #expect(loaded.configuration.maxRequestBytes == ReplicaLimits.requestBytesMax)
@@ -82,7 +82,7 @@ import Testing
         #expect(unknown.map { "\($0)" }?.contains("instead of \"NONE\"") == true)
     }
 
-    @Test("self-signed: asking for certificates without a CA asks for none, and says so")
+    @Test("self-signed: client certificate auth without a CA is disabled, with a warning")
     func clientCertAuth() throws {
         let listen = Array(Self.secure[..<2])
         let client = try load(listen + ["--auto-tls", "--client-cert-auth"])
@@ -94,13 +94,13 @@ import Testing
         ])
         #expect(!peer.configuration.peerTLS.requiresCertificate)
         #expect(peer.warnings.count == 1)
-        // Where others can check it, the authorities of the system count.
+        // With a certificate that is not self-signed, the system's CAs apply.
         let system = try load(Self.secure + ["--client-cert-auth"])
         #expect(system.configuration.requiresClientCertificate)
         #expect(system.warnings.count == 1)
     }
 
-    @Test("listeners: http and https at one place are one")
+    @Test("listeners: http and https on the same address share one listener")
     func sharedPlace() throws {
         let listeners = try load(
             Self.secure.map {
@@ -112,7 +112,7 @@ import Testing
     }
 
     @Test(
-        "commands: etcd's proxies are named, with whose binary has them",
+        "commands: etcd's proxy commands fail with a pointer to etcd's own binary",
         arguments: ["grpc-proxy", "gateway"])
     func proxies(name: String) {
         let error = configurationError(name, "start", "--endpoints=127.0.0.1:2379")
@@ -120,7 +120,7 @@ import Testing
         #expect(error.map { "\($0)" }?.contains("etcd's own binary") == true)
     }
 
-    @Test("version: called by the name of etcd, its release appears in the first line")
+    @Test("version: when invoked as etcd, the first line shows etcd's version")
     func version() {
         let served = "etcd Version: \(Product.etcdVersion)"
         for path in ["etcd", "/usr/local/bin/etcd"] {
@@ -132,7 +132,7 @@ import Testing
     }
 
     @Test(
-        "file: any case of a key, and the last of several by its bytes that has a value",
+        "file: keys are case-insensitive; the last duplicate in byte order with a value wins",
         arguments: [
             ("Data-Dir: a", "a"), ("DATA-DIR: a", "a"), ("data-dir: a\ndata-dir: b", "b"),
             ("data-dir: a\r\n\"data-dir\": b\r\nname: x", "b"),
@@ -147,7 +147,7 @@ import Testing
         #expect(loaded.configuration.dataDirectory == directory)
     }
 
-    @Test("file: a section in another case, twice in it too")
+    @Test("file: section names are case-insensitive, and may have duplicates")
     func section() throws {
         let yaml = "Client-Transport-Security:\n  Cert-File: a\n  cert-file: b\n  cert-file: c\n"
         #expect(
@@ -155,7 +155,8 @@ import Testing
                 == "c")
     }
 
-    @Test("file: byte-order marks of UTF-8 and UTF-16, and nothing else that is no UTF-8")
+    @Test(
+        "file: UTF-8 and UTF-16 byte-order marks are accepted, and other invalid UTF-8 is refused")
     func encodings() {
         let text = "name: é\r\n"
         let units = Array(text.utf16)
@@ -171,7 +172,7 @@ import Testing
         #expect(ConfigurationFile.decoded([]) == "")
     }
 
-    @Test("file: numbers as JSON has them, and empty texts, which leave the default")
+    @Test("file: numbers follow JSON's syntax, and empty strings keep the default")
     func fileValues() throws {
         let loaded = try loadConfiguration(
             "--config-file=c",

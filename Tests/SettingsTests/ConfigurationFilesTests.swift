@@ -9,7 +9,7 @@ import Transport
 @testable import SettingsTestSupport
 
 @Suite struct ConfigurationFilesTests {
-    @Test("files: a certificate or a key that can't be used is named, and no longer once it can")
+    @Test("files: an unusable certificate or key is reported until it is usable")
     func unusable() throws {
         let path = NSTemporaryDirectory() + "martlet-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)

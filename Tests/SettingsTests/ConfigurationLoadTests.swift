@@ -106,7 +106,7 @@ import Transport
         #expect(outcome == .printVersion)
     }
 
-    @Test("variables: they set what flags do not, and say so when a flag hides them")
+    @Test("variables: they apply unless a flag overrides them, which is reported")
     func variables() throws {
         let loaded = try loadConfiguration(
             "--name", "flagged",
@@ -321,7 +321,7 @@ import Transport
         #expect(configuration.explain(.tlsSetting("text")) == "text")
     }
 
-    @Test("start: a file in place of the data directory is called one")
+    @Test("start: a data directory that is a regular file is reported as such")
     func fileAsDirectory() throws {
         let configuration = try loadConfiguration("--data-dir=/proc/self/exe").configuration
         let error = #expect(throws: NodeError.self) {

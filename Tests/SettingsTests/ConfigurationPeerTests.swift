@@ -120,7 +120,7 @@ import Testing
     }
 
     @Test(
-        "peer TLS: settings that mean nothing alone are refused together with the flag they lack",
+        "peer TLS: a setting that depends on a missing flag is refused, and the flag is named",
         arguments: [
             (["--peer-cert-file=c"], "--peer-key-file"),
             (["--peer-key-file=c"], "--peer-cert-file"),
@@ -148,7 +148,8 @@ import Testing
         }
     }
 
-    @Test("peer TLS: http beside https is allowed as in etcd, with a warning for each plain place")
+    @Test(
+        "peer TLS: http beside https is allowed as in etcd, with a warning for each plaintext URL")
     func mixed() throws {
         let listen = "--listen-peer-urls=http://127.0.0.1:1,https://127.0.0.1:2"
         let loaded = try loadConfiguration(listen, Self.tls[0], Self.tls[1])
@@ -206,7 +207,7 @@ import Testing
         }
     }
 
-    @Test("peers: a revocation list needs a CA, and a certificate of our own make needs no file")
+    @Test("peers: a revocation list needs a CA, and a self-signed certificate needs no file")
     func revocationAndOwnCertificates() throws {
         let listen = "--listen-peer-urls=https://127.0.0.1:1"
         #expect(configurationError(listen) != nil)
@@ -222,7 +223,7 @@ import Testing
         #expect(configurationError(listen, "--peer-auto-tls", authority, others) != nil)
     }
 
-    @Test("times: both texts are etcd's")
+    @Test("timeouts: both error messages match etcd's")
     func times() {
         #expect(
             configurationError("--election-timeout=499")
@@ -236,7 +237,7 @@ import Testing
                         + "50000ms"))
     }
 
-    @Test("sizes: what a list of members could not hold is refused before it is stored")
+    @Test("sizes: values too large for a member list are refused before they are stored")
     func sizes() {
         func cluster(_ count: Int) -> String {
             (1...count).map { "m\($0)=http://h:\($0)" }.joined(separator: ",")
@@ -281,9 +282,7 @@ import Testing
         #expect(configuration.logRotation == Rotation(bytesMax: 3 << 20, backups: 7))
     }
 
-    @Test(
-        "rotation: what its object asks for is honoured, or warned of, and read only where it counts"
-    )
+    @Test("rotation: its JSON options are applied or cause a warning, and are parsed only if used")
     func rotation() throws {
         func loaded(_ json: String) throws -> LoadedConfiguration {
             try loadConfiguration(

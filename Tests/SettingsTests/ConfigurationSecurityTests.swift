@@ -12,7 +12,7 @@ import Testing
     }
 
     @Test(
-        "file: a security setting that would be ignored ends the start, and its place is named",
+        "file: a security setting that would be ignored fails startup, and its location is named",
         arguments: [
             ("client-cert-auth: true", "client-cert-auth in the section client-transport-security"),
             ("trusted-ca-file: ca", "trusted-ca-file in the section client-transport-security"),
@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test(
-        "file: an unknown key that cannot let anybody in only warns",
+        "file: an unknown key that is not about security only causes a warning",
         arguments: [
             "client-cert-auth: false", "trusted-ca-file: ''", "core: 1", "log-file: x",
             "peer-transport-security: {peer-client-cert-auth: false}",

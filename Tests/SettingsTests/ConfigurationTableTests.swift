@@ -93,7 +93,7 @@ import Testing
         "martlet-snapshot-bytes-per-second", "martlet-snapshot-format",
     ]
 
-    @Test("table: no flag is there that etcd does not have, but those whose name says so")
+    @Test("table: every flag is either etcd's or named as Martlet's own")
     func nothingInvented() {
         let known = Set(Self.names + Self.ownNames)
         for flag in FlagTable.all {
@@ -113,7 +113,7 @@ import Testing
         }
     }
 
-    @Test("table: every flag that has no effect or is refused says why, in a sentence's middle")
+    @Test("table: every ignored or refused flag has a reason, without a final period")
     func reasons() {
         for flag in FlagTable.all {
             switch flag.support {
@@ -124,7 +124,7 @@ import Testing
         }
     }
 
-    @Test("table: a refused flag passes with its default, and is objected to with anything else")
+    @Test("table: an unsupported flag is accepted only with its default value")
     func refusal() throws {
         #expect(try loadConfiguration("--proxy=off").configuration.unsupportedSettings.isEmpty)
         for (words, variables) in [(["--proxy=on"], [:]), ([], ["ETCD_PROXY": "on"])] {
@@ -139,7 +139,7 @@ import Testing
         #expect(configurationError("--proxy=maybe") != nil)
     }
 
-    @Test("table: the folder of the log is a whole path, or none where that is the data directory")
+    @Test("table: the log directory is an absolute path, or unset if it is the data directory")
     func logFolder() throws {
         let cases = [
             ("/data/wal", "/data/wal"), ("/data//member/./wal/", "/data/member/wal"),

@@ -39,7 +39,7 @@ import Transport
     }
 
     @Test(
-        "URLs: places to listen at are addresses, localhost or files",
+        "URLs: listen URLs are IP addresses, localhost or socket files",
         arguments: [
             ("http://127.0.0.1:2379", "127.0.0.1", 2379), ("https://[::1]:0", "::1", 0),
             ("HTTP://localhost:65535", "localhost", 65535), ("http://0.0.0.0:1", "0.0.0.0", 1),
@@ -107,7 +107,7 @@ import Transport
         #expect(configurationError("--advertise-client-urls=http://a:1") == nil)
     }
 
-    @Test("check: a Unix socket has a path that the kernel takes")
+    @Test("check: a Unix socket path must fit the kernel's limit")
     func unixSockets() throws {
         let loaded = try loadConfiguration(
             "--listen-client-urls=unix:///run/m.sock,http://127.0.0.1:2379",
@@ -121,7 +121,7 @@ import Transport
         #expect(configurationError("--listen-metrics-urls=unix://\(path.dropLast())") == nil)
     }
 
-    @Test("check: what narrows who may connect needs a CA, and https a certificate")
+    @Test("check: client restrictions need a CA, and https needs a certificate")
     func clientTLS() throws {
         let secure = [
             "--listen-client-urls=https://127.0.0.1:1", "--advertise-client-urls=https://a:1",
@@ -129,7 +129,7 @@ import Transport
         for flag in ["--client-crl-file", "--client-cert-allowed-hostname"] {
             let error = configurationError(secure[0], secure[1], "--auto-tls", "\(flag)=x")
             #expect(error.map { "\($0)" }?.hasPrefix("\(flag) needs --trusted-ca-file") == true)
-            // Without TLS there is nothing that it could narrow.
+            // Without TLS there is nothing to restrict.
             #expect(try loadConfiguration("\(flag)=x").warnings.count == 1)
         }
         #expect(configurationError(secure[0], secure[1]) != nil)
@@ -213,7 +213,7 @@ import Transport
     }
 
     @Test(
-        "forms: etcd takes other forms of a value, and so does this",
+        "forms: the alternative forms of a value that etcd accepts are accepted",
         arguments: [
             ("--log-level=INFO", "--log-level=info"), ("--log-level=Warn", "--log-level=warn"),
             ("--log-level=", "--log-level=info"),
@@ -269,8 +269,7 @@ import Transport
         }
     }
 
-    @Test(
-        "streams: what is advertised is enforced; without a bound of the operator's there is ours")
+    @Test("streams: the advertised limit is enforced, and an internal limit applies by default")
     func concurrentStreams() throws {
         let standard = try loadConfiguration().configuration.connectionLimits
         #expect(standard.advertisedStreamsMax == .max)
@@ -308,7 +307,7 @@ import Transport
         #expect(configurationError("--listen-metrics-urls=http://localhost:2379") != nil)
     }
 
-    @Test("logs: levels, formats and outputs are etcd's words")
+    @Test("logs: levels, formats and outputs have etcd's names")
     func logs() throws {
         let configuration = try loadConfiguration(
             "--log-level=error", "--log-format=console", "--log-outputs=stdout,stderr,default,/x"

@@ -102,7 +102,7 @@ private final class FakeNames: NameService {
         #expect(try find(settings("0"), names).members.map(\.name) == ["0", "1", "2"])
     }
 
-    @Test("members: the address alone does not do, the port has to be the same")
+    @Test("members: both the address and the port must match")
     func ports() throws {
         let hosts = ["a.x.y": ["127.0.0.1"], "b.x.y": ["::1", "127.0.0.1"]]
         let records = [
@@ -148,14 +148,14 @@ private final class FakeNames: NameService {
                     + "with expected peer http://10.0.0.2:2380"))
     }
 
-    // Without it this member would found another cluster than those that can look it up.
+    // Without it this member would bootstrap another cluster than those that can look it up.
     @Test("refused: a member whose host has no address is not left out")
     func unknownHost() throws {
         let names = FakeNames([Self.plain: FakeNames.list("b.x.y", "gone.x.y")])
         #expect(try fault(settings(), names).hasPrefix("lookup gone.x.y: no such host: "))
     }
 
-    @Test("refused: hosts that DNS names, if any public certificate would do for them")
+    @Test("refused: hosts from DNS with peer certificates but no trusted CA file")
     func authority() throws {
         let names = FakeNames([Self.secure: FakeNames.list("a.x.y", "b.x.y")])
         let url = "https://10.0.0.2:2380"
@@ -193,7 +193,7 @@ private final class FakeNames: NameService {
         return configuration
     }
 
-    @Test("start: all members found the same cluster, whatever they call each other")
+    @Test("start: all members bootstrap the same cluster, whatever names they give each other")
     func bootstrapping() throws {
         let names = FakeNames([Self.plain: FakeNames.list("a.x.y", "b.x.y", "c.x.y")])
         var identities: [Identity] = []

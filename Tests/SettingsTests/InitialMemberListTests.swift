@@ -18,7 +18,7 @@ import Testing
         if case .complete(let members) = list { members.map(\.name) } else { nil }
     }
 
-    @Test("registry: the first that registered found, whatever order they are listed in")
+    @Test("registry: the first to register are the initial members, in any listing order")
     func first() throws {
         let four = [
             registration(4), registration(1, order: 9), registration(3), registration(2),

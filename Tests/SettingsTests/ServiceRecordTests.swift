@@ -60,7 +60,7 @@ import Testing
         }
     }
 
-    @Test("response: records by priority, compressed or not, without what is beside them")
+    @Test("response: SRV records are sorted by priority, compressed or not; others are ignored")
     func records() throws {
         let response = Self.response([
             (Self.cname, Self.encode("other.example.com")),
@@ -81,7 +81,7 @@ import Testing
         #expect(fault(Self.response([(Self.srv, Self.service(0, 0, [0]))])) == .notFound)
     }
 
-    @Test("response: one that is cut anywhere, or says that it was, is refused")
+    @Test("response: one that is truncated anywhere, or flagged as truncated, is refused")
     func cut() {
         let records = [(type: Self.srv, data: Self.service(0, 2380, Self.encode("n1.example.com")))]
         let response = Self.response(records)

@@ -76,7 +76,7 @@ import Testing
         }
     }
 
-    @Test("users of v2: an older release that leads has nothing to change")
+    @Test("users of v2: a user command has an empty path, so an older leader changes nothing")
     func olderLeader() throws {
         var command = V2Command(.put, .user("ann"))
         command.login = Self.root

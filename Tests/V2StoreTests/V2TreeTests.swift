@@ -53,7 +53,7 @@ private struct TreeRig {
 }
 
 @Suite struct V2TreeTests {
-    @Test("API v2: a store has its tables only once something is written over it")
+    @Test("API v2: its tables are created by the first v2 write")
     func tables() throws {
         let tree = try TreeRig()
         let tables = "sqlite_schema WHERE name LIKE 'v2_%'"
@@ -174,7 +174,7 @@ private struct TreeRig {
         #expect(try tree.rows("v2_node") == 0)
     }
 
-    @Test("API v2: time goes on where a batch was void")
+    @Test("API v2: the TTL clock keeps running after an aborted batch")
     func nextWriter() throws {
         var tree = try TreeRig()
         tree.pass(seconds: 1)
@@ -198,7 +198,7 @@ private struct TreeRig {
         _ = try tree.run(.put, "/b")
         let next = V2Tree(tree.rig.executor.keys.reader.tree, removalsMax: 1000)
         var command = V2Command(.expire, V2Path(.keys, names: []))
-        // Its clock of the day is an hour late.
+        // Its wall clock is an hour late.
         command.time = 1_000_000_000_000 - 3_600_000_000_000
         for (seconds, isThere) in [(0, true), (39, true), (41, false)] {
             _ = try next.run(command, now: Tick(milliseconds: UInt64(seconds) * 1000))

@@ -17,7 +17,7 @@ import Testing
         return compactor
     }
 
-    /// Every compaction while time goes on in steps and each step writes one revision.
+    /// Every compaction while time continues in steps and each step writes one revision.
     private static func run(
         _ mode: AutoCompaction, hours: UInt64, step: UInt64 = minute
     ) -> [(time: UInt64, revision: Int64)] {
@@ -69,18 +69,18 @@ import Testing
     }
 
     @Test(
-        "periodic: history of the retention is kept, and not much more",
+        "periodic: history is kept for the retention period, and not much longer",
         arguments: [(10, 10), (60, 60), (600, 60)] as [(Int64, UInt64)])
     func periodic(retentionMinutes: Int64, everyMinutes: UInt64) throws {
         // Given a revision a minute
         let done = Self.run(.periodic(.seconds(retentionMinutes * 60)), hours: 20)
-        // Then what goes is older than the retention, at every moment
+        // Then only history older than the retention period is ever compacted
         for item in done {
             let age = Int64(item.time / Self.minute) + 1 - item.revision
             #expect(age >= retentionMinutes, "\(item)")
             #expect(age <= retentionMinutes + Int64(everyMinutes) / 10 + 1, "\(item)")
         }
-        // And it goes in the pace that etcd has
+        // And compactions run at etcd's interval
         let first = try #require(done.first)
         #expect(first.time >= UInt64(retentionMinutes) * Self.minute)
         let gaps = zip(done, done.dropFirst()).map { ($1.time - $0.time) / Self.minute }
@@ -88,7 +88,7 @@ import Testing
         #expect(gaps.allSatisfy { $0 == everyMinutes }, "\(gaps)")
     }
 
-    /// Looks each minute; the revision is the minute.
+    /// Samples each minute; the revision is the minute.
     private static func look(_ compactor: inout AutoCompactor, _ minutes: ClosedRange<UInt64>) {
         for minute in minutes {
             compactor.sample(now: Tick(milliseconds: minute * Self.minute), revision: Int64(minute))
@@ -100,7 +100,7 @@ import Testing
         // Given a member that followed for longer than the retention
         var compactor = Self.started(.periodic(.seconds(600)))
         Self.look(&compactor, 1...15)
-        // Then it goes on at once when it leads, and from there in its own pace
+        // Then it continues at once when it leads, and from there in its own pace
         let now = Tick(milliseconds: 15 * Self.minute)
         #expect(compactor.takeDue(now: now, compacted: 2) == 5)
         Self.look(&compactor, 16...24)
@@ -109,14 +109,14 @@ import Testing
         #expect(compactor.takeDue(now: Tick(milliseconds: 25 * Self.minute), compacted: 5) == 15)
     }
 
-    @Test("C6: periodic: a leader that was busy for a moment compacts no later the next time")
+    @Test("C6: periodic: a delayed compaction does not delay the next one")
     func busy() {
         var compactor = Self.started(.periodic(.seconds(3600)))
         var done: [UInt64] = []
         for look in 1...31 as ClosedRange<UInt64> {
             let now = Tick(milliseconds: look * 6 * Self.minute)
             compactor.sample(now: now, revision: Int64(look))
-            // What the first look found old enough is taken some milliseconds later.
+            // The first compaction runs a few milliseconds late.
             let taken = now.advanced(milliseconds: done.isEmpty ? 5 : 0)
             if compactor.takeDue(now: taken, compacted: -1) != nil { done.append(look) }
         }

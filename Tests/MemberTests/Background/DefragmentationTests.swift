@@ -59,7 +59,7 @@ import Testing
         return count
     }
 
-    /// Has a store full up to its quota thinned out; returns how many keys it had.
+    /// Fills a store to its quota and deletes some keys; returns how many keys it had.
     private static func fillAndThin(_ rig: ReplicaRig) -> Int {
         let count = fill(rig)
         #expect(rig.status.alarmKinds == 1 << 1)
@@ -72,7 +72,7 @@ import Testing
         for _ in 0..<60 { rig.settle(after: 10) }
     }
 
-    @Test("quota: where small values were deleted the alarm ends without another request")
+    @Test("quota: the alarm clears automatically after small values are deleted")
     func smallValues() throws {
         let rig = try Self.started()
         let count = Self.fillAndThin(rig)
@@ -152,7 +152,7 @@ import Testing
     // Without this, a snapshot on its way over a slow link keeps writes refused until its end: nothing else ends it.
     @Test("quota: under the alarm, defragmentation runs even while the database is being copied")
     func copied() throws {
-        // Given a copy that keeps more versions of pages than packing would add to otherwise
+        // Given a copy that keeps more versions of pages than defragmentation would add to otherwise
         let overlayBytesMax = 16 << 20
         let rig = try ReplicaRig.started(segmentBytes: 8 << 20) {
             $0.executor.quotaBytes = Self.quota

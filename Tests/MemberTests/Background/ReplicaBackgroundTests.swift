@@ -81,8 +81,8 @@ import TestSupport
         return cold
     }
 
-    // Else large stores, whose pages are not at hand, would be compacted more slowly than they grow.
-    @Test("compaction: after a step that ended early for what it had to read the pause is short")
+    // Otherwise large stores, whose pages are not at hand, would be compacted more slowly than they grow.
+    @Test("compaction: the pause is short after a step that ended early because of disk reads")
     func pauseAfterReading() throws {
         let cold = try cold()
         _ = cold.ask(.compact(CompactionRequest(revision: 3)))
@@ -94,10 +94,10 @@ import TestSupport
     }
 
     // Without this, it removes less than many writers add, for batches may read ten times as much.
-    @Test("compaction: where the system has the file in memory a step reads as much as a batch may")
+    @Test("compaction: with the file in the OS page cache, a step may read as much as a batch")
     func quickReading() throws {
         let rig = try cold()
-        // Given a first step whose pages came in no time
+        // Given a first step whose pages loaded instantly
         _ = rig.ask(.compact(CompactionRequest(revision: 3)))
         _ = rig.replica.endTurn(now: Tick(milliseconds: rig.now))
         #expect(try Self.rows(rig) == 600)
@@ -123,7 +123,7 @@ import TestSupport
         #expect(rows[3] > 3 * most - 1000 && rows.last == most)
     }
 
-    // Without this, it is tried again with the same length forever, and what is due with it comes to nothing too.
+    // Without this, it is tried again with the same length forever, and what is due with it is aborted too.
     @Test("compaction: an aborted step is retried soon, at half its length")
     func halvedStep() {
         var settings = ReplicaSettings(
@@ -170,7 +170,7 @@ import TestSupport
         #expect(try !Self.hasRemovedRows(rig, through: 520))
     }
 
-    @Test("compaction: one that a crash interrupted goes on after the restart")
+    @Test("compaction: one that a crash interrupted continues after the restart")
     func compactionGoesOn() throws {
         let rig = try ReplicaRig.started { $0.compactionBatchLimit = 4 }
         for number in 0..<30 { _ = rig.ask(.put("k", "\(number)")) }
@@ -300,7 +300,7 @@ import TestSupport
         #expect(more.status.alarmKinds == 0)
     }
 
-    @Test("quota: an alarm that an operator raised, or raised too, is theirs to clear")
+    @Test("quota: an alarm that an operator also raised must be cleared manually")
     func quotaAndOperator() throws {
         let rig = try full()
         let member = ReplicaRig.identity.member.rawValue
@@ -314,8 +314,8 @@ import TestSupport
         #expect(rig.status.alarmKinds == 0)
     }
 
-    // Without this, puts go on failing, and no alarm says why.
-    @Test("disk full: an alarm that an operator ended too early comes back with the next put")
+    // Without this, puts continue failing, and no alarm says why.
+    @Test("disk full: an alarm that an operator cleared too early is raised again by the next put")
     func diskAndOperator() throws {
         let rig = try ReplicaRig.started()
         rig.disk.setCapacity(rig.disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
@@ -327,7 +327,7 @@ import TestSupport
         #expect(rig.status.alarmKinds == 0)
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
         #expect(rig.status.alarmKinds == 1 << 1)
-        // And it still goes with its cause
+        // And it still clears when its cause is gone
         rig.disk.setCapacity(.max)
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         #expect(rig.status.alarmKinds == 0)
@@ -368,7 +368,7 @@ import TestSupport
     }
 
     // Without this, a quarter of the file is kept for reuse, and the alarm stays until there is space elsewhere.
-    @Test("disk full: deleting and compacting ends the alarm, for the file shrinks")
+    @Test("disk full: deleting and compacting shrinks the file and clears the alarm")
     func diskFullAndCompacted() throws {
         // Given a disk with less space than the next checkpoint might need
         let rig = try ReplicaRig.started(segmentBytes: 8 << 20)
@@ -407,8 +407,8 @@ import TestSupport
         #expect(late.reclaimsSpace && late.defragments)
     }
 
-    // Without this, clients are refused, and the leader goes on deleting in the background.
-    @Test("M4: while data is corrupt a leader compacts nothing and ends no lease, and says so")
+    // Without this, clients are refused, and the leader continues deleting in the background.
+    @Test("M4: under CORRUPT a leader neither compacts nor expires leases, and keep-alives fail")
     func corruptData() throws {
         // Given a lease, and a compaction that is under way
         let rig = try ReplicaRig.started {
@@ -428,14 +428,14 @@ import TestSupport
         let rows = try Self.rows(rig)
         #expect(rows > 12)
         rig.settle(after: 300_000)
-        // Then nothing goes, the member sleeps, and who keeps the lease alive hears why that fails
+        // Then nothing is deleted, the member is idle, and keep-alives fail with the cause
         #expect(try Self.rows(rig) == rows)
         #expect(try rig.content().compacted == 10)
         #expect(try rig.content().leases == [5: 2])
         #expect(try #require(rig.replica.nextWake) > Tick(milliseconds: rig.now))
         let renewal = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))
         #expect(renewal == .failure(EtcdError.corrupt.status))
-        // And all of it goes on after the alarm
+        // And all of it continues after the alarm
         alarm(.deactivate)
         for _ in 0..<8 { rig.settle(after: 100) }
         #expect(try rig.content().compacted == 16)

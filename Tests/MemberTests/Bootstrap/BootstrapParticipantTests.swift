@@ -52,7 +52,8 @@ import Testing
     }
 
     @Test(
-        "leaving: a member goes only where it is beyond the number, and waits for one that is news")
+        "leaving: a member leaves only if it is surplus, and waits for a new replica count to apply"
+    )
     func leaving() {
         let names = ["etcd-0", "etcd-1", "etcd-2"]
         func response(_ count: Int64, _ beyond: String...) -> DeclareMembersResponse {
@@ -120,7 +121,7 @@ import Testing
             token: "t")
     }
 
-    /// The places that get orders, each for the seat that is there and for all initial members.
+    /// The members that get bootstrap requests, each addressed to its current process and naming all initial members.
     private func ordered(_ responses: [ParticipantResponse]) -> [Int]? {
         guard case .propose(let letters) = step(responses) else { return nil }
         for letter in letters {
@@ -164,9 +165,7 @@ import Testing
         }
     }
 
-    @Test(
-        "join gate: only who knows the secret is let in, with a challenge of this process and of now"
-    )
+    @Test("join gate: joining requires the secret and a fresh challenge from this process")
     func gate() {
         let secret = Array("0123456789abcdef".utf8)
         let member = JoinGate(.secret(secret), challengeKey: [1])

@@ -13,13 +13,13 @@ private struct Town {
     /// One member: what its disk has, and its process.
     struct Member {
         var participant: BootstrapParticipant
-        /// The order on its disk.
+        /// The bootstrap request that it has persisted.
         var order: [UInt64]?
         /// It votes: all initial members were with it.
         var votes = false
     }
 
-    /// An order on its way; it may come late, or never.
+    /// A bootstrap request in flight; it may be delayed or lost.
     struct Letter {
         let member: Int
         let order: BootstrapProposal
@@ -69,7 +69,7 @@ private struct Town {
         return response
     }
 
-    /// One round of "martlet found".
+    /// One round of an operator's bootstrap command.
     mutating func command(_ initialMembers: [Int]) {
         let responses = initialMembers.map {
             (address: "\($0)", response: chance(15) ? nil : response($0))
@@ -81,7 +81,7 @@ private struct Town {
     mutating func deliver() {
         guard !letters.isEmpty else { return }
         let letter = letters.remove(at: Int.random(in: letters.indices, using: &random))
-        // A member that has an order on its disk waits for none.
+        // A member that has persisted a bootstrap request does not wait for another.
         guard
             members[letter.member].order == nil
                 || members[letter.member].participant.proposal != nil
@@ -112,7 +112,7 @@ private struct Town {
         if voters > order.count / 2 { begun.insert(order) }
     }
 
-    /// A process ends, and with some its disk.
+    /// A process exits, and sometimes loses its disk.
     mutating func restart(_ place: Int) {
         let number = UInt64.random(in: 10...UInt64.max, using: &random)
         members[place].participant = Self.participant(place, number)
@@ -145,7 +145,7 @@ private struct Town {
             #expect(town.begun.count <= 1, "seed \(seed)")
             count += town.begun.count
         }
-        // Else the runs would show nothing.
+        // Otherwise the runs would show nothing.
         #expect(count > 50)
     }
 }

@@ -26,7 +26,7 @@ struct MigrationCluster {
         let from: Int
         let to: Int
         let request: MigrationRequest
-        /// Nil on the way there.
+        /// Nil for a request.
         var response: MigrationResponse?
     }
 
@@ -67,7 +67,7 @@ struct MigrationCluster {
     private var voters: [UInt64] { members.map(\.id) }
 
     mutating func run() throws {
-        // Trouble first, then everybody stays up, and nothing is lost.
+        // Faults come first; then all members stay up, and no message is lost.
         while now < 60_000, !isDone { try step(isCalm: now > 20_000) }
         #expect(isDone, "nothing was bootstrapped in 60 s")
         let bootstrapped = Set(members.compactMap { $0.vote?.state.finalDigest })
@@ -137,7 +137,7 @@ struct MigrationCluster {
             made[image.digest] = member.outline.last
             _ = change(place) { $0.didBuild(image, at: moment) }
         case .fetch(let image, from: let source):
-            // Only who is up and has them can be asked.
+            // Only a running member that has them can be asked.
             guard let other = members.first(where: { $0.id == source.rawValue }), other.vote != nil,
                 other.saved.image == image
             else { return }

@@ -10,7 +10,7 @@ import Testing
 
 @Suite("Migration: the vote on which member's data is used")
 struct MigrationVoteTests {
-    @Test("a single member goes on with its own data at once")
+    @Test("a single member continues with its own data at once")
     func single() throws {
         var vote = MigrationVote.sample(id: 1, voters: [1], last: 9)
         #expect(vote.pendingAction == .build)
@@ -35,7 +35,7 @@ struct MigrationVoteTests {
         #expect(voter.state.vote == 3)
     }
 
-    @Test("pages that a member holds count as more than any log")
+    @Test("migrated pages outrank any log")
     func held() throws {
         let now = Tick(milliseconds: 0)
         var holder = MigrationVote.sample(id: 1, voters: [1, 2, 3], last: 20)
@@ -126,7 +126,7 @@ struct MigrationVoteTests {
         #expect(!isContinued(other))
     }
 
-    @Test("what was promised is read back as it was written")
+    @Test("a persisted promise round-trips")
     func text() throws {
         var state = MigrationState(.sample(last: 3000))
         #expect(MigrationState(text: state.text) == state)

@@ -52,7 +52,7 @@ import Testing
         #expect(Set(marks).count == 1 && marks.first.map { $0 & 1 } == 1)
     }
 
-    @Test("forwarding: the user goes with the request, whichever member it came by")
+    @Test("forwarding: the caller's user is forwarded with the request, from any member")
     func identity() throws {
         let cluster = try guarded()
         let denied = Outcome.failure(EtcdError.permissionDenied.status)
@@ -73,7 +73,9 @@ import Testing
         expectEqual(cluster)
     }
 
-    @Test("failover: a new leader checks by the same users, and a former one once it is back")
+    @Test(
+        "failover: a new leader enforces the same permissions, and so does the former one on return"
+    )
     func failover() throws {
         let cluster = try guarded()
         let leader = try #require(cluster.leader)
@@ -99,8 +101,7 @@ import Testing
     }
 
     @Test(
-        "logins: use on any member keeps one alive, also under a new leader; then it ends everywhere"
-    )
+        "logins: use on any member renews a login, also after failover; it then expires everywhere")
     func logins() throws {
         let cluster = try guarded()
         let leader = try #require(cluster.leader)
@@ -126,7 +127,7 @@ import Testing
         #expect(try logins(cluster, leader) == 1)
         cluster.kill(leader)
         let next = try #require(cluster.awaitLeader(not: leader))
-        // It has its full time again: who used it when, the new leader can't know.
+        // Its TTL restarts, because the new leader cannot know when it was last used.
         cluster.run(milliseconds: 9000)
         #expect(try logins(cluster, next) == 1)
         try cluster.start(leader, initialMembers: 3)

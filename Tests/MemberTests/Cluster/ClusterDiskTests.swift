@@ -60,7 +60,7 @@ import TestSupport
     }
 
     // Without this, one deletion keeps both followers silent for longer than their leader waits, and it steps down.
-    @Test("slow disk: a follower that reads many pages for one entry lets its leader hear of it")
+    @Test("slow disk: a follower sends heartbeats while it reads many pages for one entry")
     func followerThatReads() throws {
         // Given one that has none of the pages in memory which an entry will change
         let padding = String(repeating: "k", count: 600)
@@ -85,7 +85,7 @@ import TestSupport
         _ = cluster.ask(leader, .deleteRange(DeleteRangeRequest(key: "k", rangeEnd: "l")))
         cluster.run(milliseconds: 200)
         #expect(try follower.content().keys.isEmpty)
-        // Then it has said so again and again
+        // Then it has sent repeated heartbeats
         #expect(signs.count >= 2)
         for bytes in signs {
             let message = try RaftMessageFields(decoding: bytes).message
@@ -94,7 +94,7 @@ import TestSupport
         }
     }
 
-    // Without this, it keeps leadership, and no write goes on until somebody restarts it.
+    // Without this, it keeps leadership, and no write continues until somebody restarts it.
     @Test("slow disk: a leader with a stalled read transfers leadership")
     func readThatHangs() throws {
         let cluster = try ClusterWorld(3) { $0.overlayBytesMax = 256 << 10 }
@@ -118,7 +118,7 @@ import TestSupport
         store.checkIn(reader)
     }
 
-    // Without this, they end with "server stopped", on members that go on.
+    // Without this, they end with "server stopped", on members that continue.
     @Test("failed disk: forwarded requests complete under the next leader, even if started")
     func failedLeader() throws {
         let asked = cluster[(leader + 1) % 3]
@@ -143,7 +143,7 @@ import TestSupport
 
     // Without this, the other one takes entries until its log is full, and deletions stand behind those that it has no
     // space for.
-    @Test("disk full: while another member is away puts are refused, and deletions go on")
+    @Test("disk full: while another member is down, puts are refused and deletions succeed")
     func fullAndAway() throws {
         let away = (leader + 1) % 3
         #expect(put("a"))

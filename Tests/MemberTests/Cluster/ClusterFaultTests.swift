@@ -80,7 +80,7 @@ import Transport
 
     // Without this, a leader that has space takes all that comes, until the others have no space for a deletion.
     @Test(
-        "disk full: without a quorum that has space writes are refused, under any leader, and deletions go on"
+        "disk full: without a quorum that has space, any leader refuses writes but allows deletions"
     )
     func fullFollowers() throws {
         let (cluster, leader) = try cluster()
@@ -117,7 +117,7 @@ import Transport
 
     // Without this, a leader serves renewals from memory as long as it takes itself for the leader. A client cut off
     // with it believes in a lease that the next leader revokes.
-    @Test("L12: a leader that is cut off does not say that a lease was renewed")
+    @Test("L12: a partitioned leader does not acknowledge a lease renewal")
     func staleRenewal() throws {
         let (cluster, leader) = try cluster()
         let grant = ReplicaRequest.Body.leaseGrant(LeaseGrantRequest(ttl: 60, id: 5))
@@ -139,7 +139,7 @@ import Transport
         #expect(cluster[leader].output.outcome(of: ticket) == nil)
     }
 
-    @Test("L5: a leader that is cut off lists its leases: that is its own view")
+    @Test("L5: a partitioned leader lists leases from its local state")
     func ownLeases() throws {
         let (cluster, leader) = try cluster()
         #expect(cluster.ask(leader, .leaseGrant(LeaseGrantRequest(ttl: 60, id: 5))) != nil)
@@ -216,8 +216,7 @@ import Transport
 
     // Without this, the leader's store stops, and its log, which is read from the beginning, keeps it from starting
     // again.
-    @Test(
-        "lag: a bad entry behind the checkpoint brings the member a snapshot, and harms no leader")
+    @Test("lag: a corrupt entry before the checkpoint causes a snapshot, and the leader continues")
     func rottenLog() throws {
         let (cluster, leader) = try cluster()
         let behind = (leader + 1) % 3
@@ -367,7 +366,7 @@ import Transport
         #expect(table.admits(Self.request("b")))
     }
 
-    // Without this, a member never publishes its name again once that has waited too long for the way to the leader,
+    // Without this, a member never publishes its name again once that has waited too long for the link to the leader,
     // and a new one never becomes a voter.
     @Test("K9: a member cut off from the leader publishes itself once the link is back")
     func latePublishing() throws {
@@ -390,8 +389,9 @@ import Transport
         #expect(row?.clientURLs == ["http://127.0.0.1:9999"])
     }
 
-    // No frame takes more than 20 MiB of requests or responses: without this, so much in one turn ends the process.
-    @Test("G12: what a turn forwards is cut into frames; a response may be larger than any")
+    // No frame takes more than 20 MiB of requests or responses: without this, so much in one turn terminates the
+    // process.
+    @Test("G12: forwarded requests are split into frames, and a response may exceed the frame size")
     func frames() throws {
         let large = [UInt8](repeating: 7, count: 1 << 20)
         let requests = (UInt64(1)...30).map { number in

@@ -154,7 +154,7 @@ import TestSupport
         }
     }
 
-    @Test("K3: a change is taken at once after leadership moved, and after a member died")
+    @Test("K3: a membership change is accepted right after a leadership transfer or a crash")
     func promptChanges() throws {
         let cluster = try Self.settled(4)
         let old = try #require(cluster.leader)
@@ -170,7 +170,7 @@ import TestSupport
         }
     }
 
-    @Test("K5: a leader that is removed leaves the lead to another")
+    @Test("K5: a removed leader is succeeded by another member")
     func removalOfTheLeader() throws {
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
@@ -188,7 +188,7 @@ import TestSupport
         }
     }
 
-    @Test("K4: a sole member goes on alone until the new one has caught up, and then asks it")
+    @Test("K4: a single node commits alone until the new voter has caught up, then needs its ack")
     func growing() throws {
         let cluster = try ClusterWorld(1)
         _ = try #require(cluster.awaitLeader())
@@ -275,7 +275,7 @@ import TestSupport
             Issue.record("no response")
             return
         }
-        // What was not applied meanwhile takes a new start.
+        // Applying the remaining entries requires a restart.
         rig.replica.pagesRepaired(Set(found), remaining: [])
         #expect(rig.output.reports.contains(.repaired(restarts: true)))
     }
@@ -302,7 +302,7 @@ import TestSupport
         #expect(rig.replica.corruption == .everything)
     }
 
-    /// Of scenario corruption, seed 8000056: without this, each second attempt comes too soon after the last to be
+    /// From scenario corruption, seed 8000056: without this, each second attempt comes too soon after the last to be
     /// begun, and so the third member is never asked; leadership alternates between the two that are corrupt.
     @Test("corruption: peers are asked in rotation, and an intact member becomes leader")
     func twoCorruptMembers() throws {
@@ -399,7 +399,8 @@ import TestSupport
         #expect(ended > 0)
     }
 
-    @Test("corruption: a follower that can't read events from its history goes on, and is repaired")
+    @Test(
+        "corruption: a follower that can't read events from its history continues, and is repaired")
     func corruptHistory() throws {
         let cluster = try Self.settled()
         let leader = try #require(cluster.leader)
@@ -449,8 +450,8 @@ import TestSupport
         #expect(cluster[sick].output.repairs.contains(.pages([page])))
     }
 
-    // Of scenario corruption, seed 4007488: SQLite takes a free page without reading it. Without this, nothing records
-    // that its old bytes are bad, and each batch that takes it fails until a scrub comes by.
+    // From scenario corruption, seed 4007488: SQLite takes a free page without reading it. Without this, nothing
+    // records that its old bytes are bad, and each batch that takes it fails until a scrub comes by.
     @Test("corruption: a corrupt free page is reported by the first batch that allocates it")
     func corruptFreePage() throws {
         let rig = try ReplicaRig.started()

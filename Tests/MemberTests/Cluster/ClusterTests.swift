@@ -96,7 +96,7 @@ import TestSupport
         #expect(cluster.now - before < ReplicaLimits.readRetryMilliseconds / 2)
     }
 
-    // Without this, the leader is deposed for its silence, and what it has done comes to nothing.
+    // Without this, the leader is deposed for its silence, and what it has done is aborted.
     @Test("failover: heartbeats prevent an election while one request changes many keys")
     func sendsHeartbeats() throws {
         let cluster = try cluster()
@@ -120,9 +120,9 @@ import TestSupport
 
     // Without this, it lies there until the leader has read all leases and logins: its first commit comes later by as
     // much.
-    @Test("failover: a new leader's first entry is on its way before it opens its writer")
+    @Test("failover: a new leader sends its first entry before it opens its writer")
     func firstEntry() throws {
-        // Given members that note what has left when one first speaks in the midst of a turn
+        // Given members that note what has left when one first speaks during a turn
         let cluster = try ClusterWorld(3)
         var first: (isOpen: Bool, isSaving: Bool, traffic: [RigTraffic])?
         for rig in cluster.rigs.compactMap({ $0 }) {
@@ -147,8 +147,8 @@ import TestSupport
         #expect(count == 2)
     }
 
-    // Without this, it hands leadership over after each long request, and blames its disk (ClusterDiskTests.swift).
-    @Test("failover: a leader's disk is timed from the end of a long turn on")
+    // Without this, it transfers leadership after each long request, and blames its disk (ClusterDiskTests.swift).
+    @Test("failover: a leader's disk latency is measured from the end of a long turn")
     func saveAfterLongTurn() throws {
         let cluster = try cluster()
         let place = try #require(cluster.leader)
@@ -177,7 +177,7 @@ import TestSupport
     }
 
     // Without this, it waits for another tick, though the one that leads now has refused nothing.
-    @Test("failover: what the former leader did not take goes to the next one at once")
+    @Test("failover: requests that the former leader refused go to the next leader at once")
     func lateRefusal() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
@@ -239,8 +239,7 @@ import TestSupport
     }
 
     // Where the others are far away a request would else wait for a round trip before its own.
-    @Test(
-        "window: a third batch begins some time after the second, agreed or not; there is a bound")
+    @Test("window: a third batch starts after a delay even without a commit, up to a limit")
     func farQuorum() throws {
         // Given a leader that hears nothing from now on, and whose next heartbeat is not due soon
         let cluster = try ClusterWorld(3) { $0.fastFailover = false }
@@ -262,7 +261,7 @@ import TestSupport
         #expect(leader.replica.pipeline.count == 2)
         leader.turn(after: 1)
         #expect(leader.replica.pipeline.count == 3)
-        // And at the bound for a response
+        // And at the limit it waits for a response
         for number in 0..<ReplicaLimits.batchesInFlightHighLatencyMax {
             leader.send(.put("k", "\(number)"))
             leader.turn(after: batchDelay)
@@ -298,7 +297,7 @@ import TestSupport
     }
 
     // Without this, followers show none, and the leader shows batches, however many requests are in them.
-    @Test("requests that wait for their commit are counted by the member that was asked, and once")
+    @Test("pending proposals are counted once, by the member that received them")
     func pendingProposals() throws {
         // Given a leader whose messages reach no peer
         let cluster = try cluster()

@@ -21,7 +21,7 @@ import Testing
         #expect(!plan.begin(now: Self.tick(49_999)) && plan.begin(now: Self.tick(50_000)))
     }
 
-    @Test("snapshot: a file that contradicts what comes is not relied on any more")
+    @Test("snapshot: after a corruption error no local page is trusted")
     func doubts() {
         var plan = FetchPlan()
         #expect(plan.untrustedPages(nil) == nil && plan.untrustedPages(.pages([3])) == .pages([3]))

@@ -33,7 +33,7 @@ import Testing
         #expect(joining.respond(to: BootstrapRequest(), by: Self.identity) == nil)
     }
 
-    // Of scenario elections with --short, seed 9300440: two of four initial members have voted and are restarted.
+    // From scenario elections with --short, seed 9300440: two of four initial members have voted and are restarted.
     // Without this, the other two wait forever for a quorum to bootstrap.
     @Test("K10: initial members restarted after a vote count only once all respond")
     func undecided() throws {
@@ -140,8 +140,7 @@ import Testing
         }
     }
 
-    @Test(
-        "K10: who took part is noted of members only, and by one that has data and no tables, too")
+    @Test("K10: participation is recorded only for members, also before the tables exist")
     func participantsOfRestarted() throws {
         let rows = [1, 2].map(Self.row)
         let directory = PeerDirectory(
@@ -206,9 +205,7 @@ import Testing
             to: 1, channel: channel)
     }
 
-    @Test(
-        "K5: a stranger is admitted only while no other leader is known, and one that was removed never"
-    )
+    @Test("K5: an unknown peer is admitted only while no leader is known, and a removed one never")
     func strangers() {
         let status = SharedStatus()
         let directory = PeerDirectory(
@@ -240,14 +237,14 @@ import Testing
         status.leader = 3
         directory.set([Self.row(1)], removed: [2, 7])
         #expect(directory.isProvisionalPeer(3) && directory.admits(Self.hello(3)) == .accept)
-        // Once it is in the table it is none any more.
+        // Once it is in the table it is no longer an unknown peer.
         directory.set([Self.row(1), Self.row(3)], removed: [2, 7])
         #expect(!directory.isProvisionalPeer(3) && directory.peersToDial.map(\.id) == [1, 3])
     }
 
     /// If a member is down while another moves, it finds nobody at the old address, and without this it does not
     /// respond to the new one.
-    @Test("K5: one that leads from another address than the one known is reached there, too")
+    @Test("K5: a leader at an unlisted address is also dialed at that address")
     func moved() {
         let status = SharedStatus()
         let directory = PeerDirectory(
@@ -259,7 +256,7 @@ import Testing
             directory.peersToDial.first { $0.id == id }?.peerURLs ?? []
         }
         let old = urls(2)
-        // Nor is an old copy believed before there is an incarnation, in the midst of an upgrade.
+        // Nor is an old copy believed before there is an incarnation, during an upgrade.
         #expect(directory.admits(Self.hello(2, incarnation: 0, last: 7, port: 9000)) == .accept)
         #expect(urls(2) == old && !directory.isProvisionalPeer(2))
         status.incarnation = 0xF1
@@ -295,7 +292,7 @@ import Testing
         #expect(!directory.hasUnknownURL(moved))
     }
 
-    // Of scenario members, seed 4005517: the tables of a member that repeats the log from its beginning lack one that
+    // From scenario members, seed 4005517: the tables of a member that repeats the log from its beginning lack one that
     // was added later and leads. Without this, the member refuses it forever.
     @Test(
         "K5, K10: a joining member admits the peers it learned of until its tables catch up"
@@ -317,7 +314,7 @@ import Testing
         directory.set([1, 3].map(Self.row), removed: [2])
         #expect(directory.admits(Self.hello(2)) != .accept)
         #expect(directory.admits(Self.hello(4)) == .accept)
-        // With its own addition the tables are the newest word.
+        // Once they include its own addition, the tables are authoritative.
         directory.set([1, 5].map(Self.row), removed: [2, 3])
         #expect(directory.admits(Self.hello(4)) != .accept)
         #expect(directory.peersToDial.map(\.id) == [1, 5])

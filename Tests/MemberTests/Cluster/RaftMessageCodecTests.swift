@@ -10,7 +10,7 @@ import Testing
 @testable import MemberTestSupport
 
 @Suite struct RaftMessageCodecTests {
-    @Test("codec: a message without a stamp is what the library makes of it, and either reads it")
+    @Test("codec: an unstamped message has the library's encoding, and both decoders read it")
     func same() throws {
         let last = EntryID(term: Term(2), index: LogIndex(700))
         let entries = [[], [1, 2, 3]].enumerated().map { place, payload in

@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test(
-        "K3, K4: a voter is added while those present have the quorum that counts it",
+        "K3, K4: a voter is added only if the available voters are a quorum of the enlarged cluster",
         arguments: [
             (1, 1, 1, nil), (2, 1, 1, .notEnoughStartedMembers), (2, 2, 1, .unhealthy),
             (2, 2, 2, nil), (3, 3, 3, nil), (3, 3, 2, .unhealthy),
@@ -85,7 +85,7 @@ import Testing
         #expect(outcome { () throws(EtcdError) in try rules.checkRemoving(1) } == expected)
     }
 
-    @Test("K3: a voter that can't be heard is removed as long as the others have started")
+    @Test("K3: an unreachable voter can be removed if enough other voters have started")
     func removingLost() {
         let two = rules(voters: 2, started: 2, connected: 1)
         #expect(outcome { () throws(EtcdError) in try two.checkRemoving(2) } == nil)

@@ -185,7 +185,7 @@ import TestSupport
         #expect(EntryReceipts(entry: .zero, list: [0xff]).receipts(of: 5) == nil)
     }
 
-    @Test("the table of receipts drops the oldest for space, and all in time")
+    @Test("the receipt table evicts the oldest when full, and all receipts expire")
     func table() {
         var table = ReceiptTable()
         let entries = (1...3 as ClosedRange<UInt64>).map {

@@ -1,4 +1,4 @@
-// FormatTests.swift: who may change the cluster's format, and what older releases meet of it.
+// FormatTests.swift: when the cluster's format may change, and how older releases handle it.
 // Belongs here: the decision, the request on one member, marks on entries and messages. Never here: converting values
 // (StorageTests), several releases in one cluster (the scenario `rolling`, test_format_upgrade.py).
 
@@ -81,7 +81,7 @@ import Testing
         #expect(try count("value_base", in: upgraded) == 1)
     }
 
-    @Test("a lowering pauses before the quota is reached, and can be canceled")
+    @Test("a format downgrade pauses before the quota is reached, and can be canceled")
     func loweringPauses() throws {
         let rig = try started {
             $0.executor.quotaBytes = 400_000
@@ -146,7 +146,7 @@ import Testing
         #expect(throws: StorageError.self) { try Entry(LogEntry(entry(StoreFormat(version: 3)))) }
     }
 
-    @Test("a forwarded request is the revocation of lease 0 to a release that does not know it")
+    @Test("an older release decodes a forwarded request as a revocation of lease 0")
     func forwarded() throws {
         let request = ForwardedRequest(
             sequence: 1, body: .control(.format(.with { $0.version = 2 })), byteCount: 4,

@@ -20,7 +20,7 @@ import Testing
             header: StateHeader(revision: 1, compactedRevision: -1), changesMembers: false)
     }
 
-    /// Known by the number of its asker.
+    /// Identified by the number of its requester.
     private static func response(_ number: UInt64) -> ProposedBatch.Response {
         ProposedBatch.Response(to: .joiner(number), .message([]))
     }
@@ -54,7 +54,7 @@ import Testing
         #expect(Self.askers(second?.responses ?? []) == [.joiner(5), .joiner(100)])
     }
 
-    @Test("window: two at once, and where others vote one more 20 ms after the last")
+    @Test("window: two batches start at once; with other voters, one more starts every 20 ms")
     func window() {
         var batches = BatchPipeline()
         let begun = Tick(milliseconds: 100)
@@ -85,7 +85,7 @@ import Testing
         #expect(areAllowed == [true, true, false] && isAllowedAgain)
     }
 
-    @Test("orphans: an entry at their index decides them, and so does any entry of a later term")
+    @Test("orphans: they are resolved by an entry at their index, or by any entry of a later term")
     func orphans() {
         var batches = BatchPipeline()
         for index in 3...5 as ClosedRange<UInt64> { batches.add(Self.batch(LogIndex(index))) }

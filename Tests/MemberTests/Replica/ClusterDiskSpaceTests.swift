@@ -84,7 +84,7 @@ import Testing
             !lasts(at: 0, applied: 7) && !lasts(at: 99, applied: 7) && lasts(at: 100, applied: 7))
         // It has made progress
         #expect(!lasts(at: 100, applied: 8) && lasts(at: 200, applied: 8))
-        // Nothing keeps it
+        // Nothing blocks it
         #expect(!lasts(at: 200, applied: 8, isStalled: false) && !lasts(at: 299, applied: 8))
         stallDetector.reset()
         #expect(!lasts(at: 400, applied: 8))

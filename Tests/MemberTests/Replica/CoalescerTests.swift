@@ -9,7 +9,7 @@ import Testing
 @testable import MemberTestSupport
 @testable import Services
 
-@Suite("gathering of reads")
+@Suite("read coalescing")
 struct CoalescerTests {
     private func tick(_ milliseconds: UInt64) -> Tick { Tick(milliseconds: milliseconds) }
 
@@ -45,7 +45,7 @@ struct CoalescerTests {
         #expect(gather.target == 25 + 15)
     }
 
-    @Test("a group that waited in vain is small, and the next one does not wait")
+    @Test("a group that timed out is small, and the next one does not wait")
     func fewer() {
         var gather = Coalescer()
         gather.sent(begun: 20)
@@ -55,7 +55,7 @@ struct CoalescerTests {
         #expect(!gather.delays(begun: 22, now: tick(12)))
     }
 
-    @Test("a round that was asked with many readers holds the next until they are back")
+    @Test("after a round with many readers, the next round waits for their next reads")
     func rounds() throws {
         var reads = ReadRequests(seed: 1)
         reads.add(.reader(.replica))

@@ -21,7 +21,7 @@ import Testing
         return count
     }
 
-    @Test("ticks: each is due once, at equal distances")
+    @Test("ticks: each is due once, at equal intervals")
     func take() {
         var ticks = Self.ticks()
         #expect(!ticks.isDue(now: Self.at(99)) && ticks.isDue(now: Self.at(100)))
@@ -30,7 +30,7 @@ import Testing
         #expect(counts == [1, 0, 2, 0])
     }
 
-    @Test("ticks: those that only count are passed over, but not the one that has an effect")
+    @Test("ticks: ticks without an effect are skipped, but not the one that has an effect")
     func skip() {
         var ticks = Self.ticks()
         // 100, 125 and 150 are due, and the third has an effect

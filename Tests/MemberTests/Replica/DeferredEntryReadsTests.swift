@@ -11,7 +11,7 @@ import Testing
         EntriesRequest(member: MemberID(member), from: .zero, through: .zero, bytesMax: 1)
     }
 
-    @Test("late loads: after one read all others wait, those that waited already first")
+    @Test("deferred reads: one is loaded per turn, and the longest waiting goes first")
     func turns() {
         var loads = DeferredEntryReads()
         for member in 1...3 as ClosedRange<UInt64> { loads.wait(Self.request(member)) }

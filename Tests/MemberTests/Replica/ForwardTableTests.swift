@@ -31,7 +31,7 @@ import Testing
         return sequences
     }
 
-    // On a slow way what keeps leases alive stands behind all that was sent before.
+    // On a slow link, lease keep-alives queue behind everything sent earlier.
     @Test("forwarding: pending bytes are bounded, responses free them, and high priority passes")
     func bound() {
         var table = ForwardTable(seed: 1)
@@ -59,7 +59,7 @@ import Testing
         #expect(expired.count == 1 && backlog.count == 1)
     }
 
-    @Test("forwarding: the leader learns which requests are of connections with little waiting")
+    @Test("forwarding: the leader learns which requests come from lightly loaded connections")
     func modest() throws {
         var table = ForwardTable(seed: 1)
         for isModest in [true, false] {
@@ -72,9 +72,7 @@ import Testing
         }
     }
 
-    @Test(
-        "forwarding: what a client sent goes on as the same bytes, and so do fields of newer releases"
-    )
+    @Test("forwarding: a client's request is forwarded byte for byte, including unknown fields")
     func sameBytes() throws {
         // Given a put whose value comes before its key, with an unknown field
         let sent: [UInt8] = [0x12, 1, 0x76, 0x0a, 1, 0x6b, 0xf8, 0x7f, 5]

@@ -26,7 +26,7 @@ import Testing
         func resumeCheckpoints() { resumptions += 1 }
     }
 
-    @Test("turns: the next one is when the replica wants it; after a long one others are heard")
+    @Test("turns: the replica schedules the next turn; after a long turn the network is read first")
     func turns() throws {
         let rig = try ReplicaRig.started()
         let host = NotingHost()

@@ -12,7 +12,7 @@ import Testing
 @Suite struct LeadershipTests {
     private static func tick(_ milliseconds: UInt64) -> Tick { Tick(milliseconds: milliseconds) }
 
-    @Test("leadership: requests that were too large together go one by one, and no more of them")
+    @Test("leadership: the requests of an oversized batch, and only those, are retried one by one")
     func separate() {
         var leadership = Leadership(termStart: LogIndex(5), since: Self.tick(0))
         leadership.isolate(3)

@@ -1,4 +1,4 @@
-// LongReadingTests.swift: requests that write, but read for long before: the others hear of their leader meanwhile.
+// LongReadingTests.swift: the leader sends heartbeats during write requests that read for a long time.
 // Belongs here: one executor with many keys. Never here: what changes take (ClusterTests), long responses
 // (ResponseSizeTests).
 
@@ -10,7 +10,7 @@ import Testing
 @testable import MemberTestSupport
 
 @Suite struct LongReadingTests {
-    /// To pass over so many takes longer than others wait for a heartbeat, at 8 steps of SQLite's machine a key.
+    /// To skip so many takes longer than others wait for a heartbeat, at 8 steps of SQLite's machine a key.
     private static let keyCount = 200_000
 
     private let exists = Compare(
@@ -160,7 +160,7 @@ import Testing
         return (view, workMax)
     }
 
-    @Test("compare: one that reads on after half a second refuses its transaction")
+    @Test("compare: one that is still reading after half a second fails its transaction")
     func refusedCompare() throws {
         let rig = try rig()
         let (view, workMax) = try nearlyDone(rig)

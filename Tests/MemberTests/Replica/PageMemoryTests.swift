@@ -36,7 +36,7 @@ private final class FakeUsage: PageUsage {
         #expect(!memory.isFull)
     }
 
-    @Test("memory: no batch is begun while a reader keeps too much from being used again")
+    @Test("memory: no batch starts while a reader pins too many pages")
     func heldUp() {
         (usage.overlayBytes, usage.retiredBytes) = (100, 49)
         #expect(!memory.isBlockedByReader)
@@ -61,7 +61,7 @@ private final class FakeUsage: PageUsage {
         #expect(memory.delaysBatch(after: pause - 1) && !memory.delaysBatch(after: pause))
     }
 
-    @Test("memory: packing spares a copy of an old state once that keeps some")
+    @Test("memory: an old reader causes pressure once page versions exceed a threshold")
     func copies() {
         (usage.overlayBytes, usage.hasOldReader) = (6, true)
         #expect(!memory.hasOldReaderPressure)

@@ -45,7 +45,8 @@ import Testing
         #expect(receivers == [1, 2] && saves.holdsMessages)
     }
 
-    @Test("disk: it is behind once others were done for longer than they took, and a timeout")
+    @Test(
+        "disk: it lags once the time since the peers' save exceeds their latency plus a tolerance")
     func behind() {
         var saves = Self.saves([100, 100])
         func areBehind(at time: UInt64, others index: UInt64) -> Bool {
@@ -62,7 +63,7 @@ import Testing
         #expect(!areBehind(at: 20_000, others: 0))
     }
 
-    @Test("disk: the time before it was asked does not count")
+    @Test("disk: a stall of the replica does not count as disk latency")
     func excused() {
         var saves = Self.saves([100, 200])
         saves.compensateForStall(from: Tick(milliseconds: 200), to: Tick(milliseconds: 900))

@@ -1,4 +1,4 @@
-// PublicationTests.swift: which revisions are new, and which loops hear of them.
+// PublicationTests.swift: which revisions are new, and which loops are notified.
 // Belongs here: the rules alone. Never here: publishing (ReplicaTests.swift), watches (WatchHubTests.swift).
 // Source: Architecture.md, "Invariants", 4.
 
@@ -14,7 +14,7 @@ import Testing
         #expect(first == [2, 2, 5] && publication.revision == 9)
     }
 
-    @Test("publication: it is watched as long as one loop wants events")
+    @Test("publication: it is watched while at least one loop is subscribed")
     func loops() {
         var publication = Publication(loopCount: 3)
         #expect(publication.loops == 0..<3 && !publication.isWatched)

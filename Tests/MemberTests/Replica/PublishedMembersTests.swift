@@ -25,7 +25,7 @@ import Testing
         #expect(!begins())
         _ = published.update([old], removed: [], declared: .anyNumber)
         #expect(begins() && !begins())
-        // Nothing came of it
+        // The request had no effect
         published.endPublishing()
         #expect(begins())
         published.endPublishing()
@@ -35,7 +35,7 @@ import Testing
         #expect(published.isKnown && !begins())
     }
 
-    @Test("K5: a member hears once that it was removed")
+    @Test("K5: a member is notified of its removal once")
     func removed() {
         var published = PublishedMembers(of: 1, publishing: Self.own)
         let tables: [[MemberID]] = [[2], [1, 2], [1, 2]]

@@ -1,4 +1,4 @@
-// ReplicaBatchTests.swift: how much one batch takes, what becomes of one that is void, and when none is begun.
+// ReplicaBatchTests.swift: batch size limits, aborted batches, and when no batch may start.
 // Belongs here: many changes, large entries, leases with many keys, work that fails beside requests. Never here: what a
 // request does (ExecutorTests).
 // Source: Compatibility.md, "Limits"; Architecture.md, "The write path", 3.
@@ -76,7 +76,7 @@ import TestSupport
         // Then the first batch has but some of them
         #expect(cold.replica.pipeline.count == 1)
         #expect(cold.replica.backlog.count > 100)
-        // And the second has the rest, for those pages came in no time: the system had them in memory
+        // And the second has the rest, for those pages loaded instantly: the system had them in memory
         #expect(!cold.replica.endTurn(now: Tick(milliseconds: cold.now + 1)))
         cold.turn()
         #expect(cold.replica.pipeline.count == 2)
@@ -86,7 +86,7 @@ import TestSupport
     }
 
     // Without this, hundreds of puts wait where the database is larger than the cache, and 100 go with each sync.
-    @Test("batch: what a page counts for follows the last turn that has read many")
+    @Test("batch: the cost of a page load is estimated from the last turn with many loads")
     func pageLoadCost() {
         let cold = ReplicaLimits.changesPerPageLoad
         let quick = ReplicaLimits.changesPerCachedPageLoad
@@ -126,7 +126,7 @@ import TestSupport
         }
     }
 
-    @Test("batch: what is too large for the log is refused alone, and nothing waits for it in vain")
+    @Test("batch: an oversized request is refused without affecting other requests or lease expiry")
     func refusedAlone() throws {
         // Given a lease whose time is over in the same turn
         let rig = try ReplicaRig.started()
@@ -140,7 +140,7 @@ import TestSupport
         #expect(Self.isTaken(rig.output.outcome(of: before)))
         #expect(Self.isTaken(rig.output.outcome(of: after)))
         #expect(rig.output.outcome(of: large) == Self.tooLarge)
-        // Then the lease did not get its time again because a batch was void
+        // Then the aborted batch did not extend the lease
         #expect(try rig.content().keys.keys.sorted() == ["after", "before"])
         #expect(try rig.content().leases == [6: 1000])
         rig.settle(after: 994_900)
@@ -149,10 +149,8 @@ import TestSupport
         #expect(try rig.content().leases.isEmpty)
     }
 
-    // Without this, who holds the first of two leases with one id keeps the second one alive, or revokes it.
-    @Test(
-        "void batch: no id of a lease is given out again, and remaining times are persisted in time"
-    )
+    // Without this, the holder of the first of two leases with one id keeps the second one alive, or revokes it.
+    @Test("aborted batch: lease IDs are not reused, and remaining TTLs are persisted on time")
     func outlived() throws {
         let rig = try ReplicaRig.started()
         _ = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 3600, id: 5)))
@@ -175,9 +173,9 @@ import TestSupport
         #expect((3100...3200).contains(lease.persistedTimeToLive))
     }
 
-    // Without this, they are refused for a page that they do not need; on a sole member again with each attempt to
+    // Without this, they are refused for a page that they do not need; on a single node again with each attempt to
     // compact.
-    @Test("void batch: where compaction met a bad page, requests beside it are executed once")
+    @Test("aborted batch: if compaction hits a corrupt page, other requests are executed once")
     func badHistory() throws {
         // Given a bad page with old revisions, and a compaction on its way there
         let before = try ReplicaRig.started()
@@ -221,9 +219,10 @@ import TestSupport
 
     // Without this, it waits forever: its outcome is never checked again.
     @Test(
-        "void batch: the previous batch completes, although a corrupt page blocks the next writer")
+        "aborted batch: the previous batch completes, although a corrupt page blocks the next writer"
+    )
     func badTip() throws {
-        // Given leases on a page of the file that no memory has any more
+        // Given leases on a page that is no longer cached
         let before = try ReplicaRig.started()
         _ = before.ask(.leaseGrant(LeaseGrantRequest(ttl: 3600, id: 5)))
         let value = Self.noise(3000)
@@ -245,7 +244,7 @@ import TestSupport
         _ = try rig.read { (reader, _) throws(StorageError) in
             try reader.connection.integer("SELECT sum(length(key) + length(val)) FROM log")
         }
-        // When a batch comes to nothing while another one waits for its commit
+        // When a batch is aborted while another one waits for its commit
         let first = rig.send(.put("a", "1"))
         rig.turn()
         let second = rig.send(.put(PutRequest(key: "large", value: Self.noise(17 << 20))))
@@ -261,8 +260,7 @@ import TestSupport
     private static let tooLarge = Outcome.failure(EtcdError.requestTooLarge.status)
 
     // Without this, several such requests in one turn keep the leader from its heartbeats until another is elected.
-    @Test(
-        "batch: one of many changes that comes to nothing ends the turn, and the next follows soon")
+    @Test("batch: a large aborted batch ends the turn, and the next turn follows soon")
     func manyVoid() throws {
         let rig = try ReplicaRig.started()
         let large = RequestOp.put(PutRequest(key: "large", value: Self.noise(17 << 20)))
@@ -279,8 +277,7 @@ import TestSupport
         #expect(tickets.map { rig.output.outcome(of: $0) } == [Self.tooLarge, Self.tooLarge])
     }
 
-    @Test(
-        "disk full: a deletion that is larger than what is left of the log does not end the store")
+    @Test("disk full: a deletion larger than the log's free space does not stop the store")
     func diskFull() throws {
         // Given long keys, and a log without a next segment that has space for small batches
         let rig = try ReplicaRig.started(segmentBytes: 64 << 20)
@@ -309,9 +306,7 @@ import TestSupport
     }
 
     // Nothing else bounds what a read that never ends keeps from being reused.
-    @Test(
-        "memory: no batch is begun while a reader keeps too many old pages, the next once it is gone"
-    )
+    @Test("memory: no batch starts until a reader that pins too many old pages is gone")
     func heldUp() throws {
         let limit = 64 << 10
         let rig = try ReplicaRig.started { $0.overlayBytesMax = limit }
@@ -368,8 +363,8 @@ import TestSupport
         #expect(try rig.content().keys.isEmpty)
     }
 
-    // Without this, the next leader gives it all of its time again, and its client can keep it alive with what is left.
-    @Test("lease: one that has lost some of its keys is over under the next leader, too")
+    // Without this, the next leader gives it its full TTL again, and its client can keep it alive with what is left.
+    @Test("lease: a partly revoked lease is also expired under the next leader")
     func endedInPart() throws {
         // Given a process that ends between the two batches that end a lease
         let rig = try ReplicaRig.started()
@@ -398,7 +393,7 @@ import TestSupport
         #expect(changes * 300 <= capacity)
     }
 
-    @Test("lease: one whose long keys do not fit into one entry ends in several")
+    @Test("lease: a revocation that does not fit into one entry is split across several")
     func longKeys() throws {
         let rig = try ReplicaRig.started()
         _ = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 60, id: 5)))

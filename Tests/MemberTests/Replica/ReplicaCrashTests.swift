@@ -1,4 +1,4 @@
-// ReplicaCrashTests.swift: a member loses power somewhere in its life; nothing acknowledged is lost.
+// ReplicaCrashTests.swift: a member loses power at any point; no acknowledged write is lost.
 // Belongs here: crash points, the model, reopening. Never here: one part's crashes (StorageTests).
 // Source: Architecture.md, "Invariants", 1 to 4; Replication.md, "Crash recovery".
 
@@ -16,14 +16,14 @@ import TestSupport
     /// Requests that reach the replica together: one batch, one entry.
     private typealias Group = [ReplicaRequest.Body]
 
-    /// What is known after each group, in a life without a crash.
+    /// What is known after each group, in a run without a crash.
     private struct Milestone {
         let model: ModelStore
         let hash: DecodedHashKV
     }
 
     private static let groupCount = 28
-    /// A log that does not roll over in a life.
+    /// A log that does not roll over in a run.
     private static let segmentBytes = 256 << 10
     /// One that does.
     private static let smallestSegmentBytes = 8 << 10
@@ -127,7 +127,7 @@ import TestSupport
         #expect(place >= acknowledged, what)
         #expect(try rig.hashKV() == milestones[place].hash, what)
         #expect(try rig.integrity() == "ok", what)
-        // And the store goes on from there.
+        // And the store continues from there.
         let response = rig.ask(.put("after", "crash"))
         guard case .response? = response else {
             Issue.record("\(what): \(String(describing: response))")
@@ -137,7 +137,7 @@ import TestSupport
         return place
     }
 
-    /// A life without a crash: what was known along the way, and the operations of its disk.
+    /// A run without a crash: its milestones and its disk operations.
     private struct CalmLife {
         let groups: [Group]
         let milestones: [Milestone]
@@ -165,7 +165,7 @@ import TestSupport
             firstIndex: rig.log.firstIndex)
     }
 
-    /// Runs until the power goes after an operation, and looks at what survived.
+    /// Runs until power fails after an operation, and looks at what survived.
     private static func crash(
         _ life: CalmLife, afterOperation point: Int, _ survival: Survival,
         segmentBytes: Int = segmentBytes
@@ -185,7 +185,7 @@ import TestSupport
     }
 
     @Test(
-        "crash: whatever the moment, acknowledged writes are there and others are whole or absent",
+        "crash: acknowledged writes survive a crash at any point, and other writes are atomic",
         arguments: [
             Survival.nothing, .everything, .evens, .odds, .random(seed: 11), .random(seed: 12),
         ])
@@ -210,7 +210,7 @@ import TestSupport
     }
 
     @Test(
-        "crash: the log rolls over and is cut, and the power goes somewhere about that",
+        "crash: power fails around a log rollover and truncation",
         arguments: [Survival.nothing, .random(seed: 21)])
     func logIsCut(survival: Survival) throws {
         let life = try Self.live(seed: 2, segmentBytes: Self.smallestSegmentBytes)
@@ -250,7 +250,7 @@ import TestSupport
             }
             let survival = Survival.random(seed: random.next())
             disk = disk.afterCrash(survival)
-            // Then what survived holds all of it, and the next one goes on from there
+            // Then what survived holds all of it, and the next one continues from there
             let what: Comment = "seed \(seed), life \(number), \(survival)"
             let copy = disk.afterCrash(.nothing)
             next = try Self.expectRecovered(
@@ -260,7 +260,7 @@ import TestSupport
         #expect(next > life.groups.count / 2)
     }
 
-    /// Each start takes some operations of its life's few.
+    /// Startup uses some of the few operations before each crash.
     private static let livesMax = 45
 }
 

@@ -63,7 +63,7 @@ struct ReplicaInboxTests {
         #expect(rig.wakes == 2)
     }
 
-    @Test("other news wakes the replica behind a save that is not awaited, a failed save too")
+    @Test("other events, including a failed save, wake the replica after an unawaited save")
     func otherNews() {
         let rig = Rig()
         #expect(rig.take() == 0)

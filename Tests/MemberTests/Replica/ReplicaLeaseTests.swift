@@ -38,7 +38,8 @@ import TestSupport
     }
 
     @Test(
-        "lease: its keys live for all of its time and go soon after, in one revision and key order")
+        "lease: its keys last the full TTL, and are deleted soon after, in one revision in key order"
+    )
     func expiry() throws {
         // Given a lease with keys, and one that lasts
         let rig = try ReplicaRig.started()
@@ -68,7 +69,7 @@ import TestSupport
     }
 
     @Test(
-        "lease: nothing is revoked while the disk is silent, and an expired lease is revoked once")
+        "lease: nothing is revoked while the disk is stalled, and an expired lease is revoked once")
     func revokedOnce() throws {
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 2)
@@ -97,7 +98,7 @@ import TestSupport
         #expect(try rig.content().leases.isEmpty)
     }
 
-    @Test("lease: a keep-alive gives the full time again, from the time of its turn")
+    @Test("lease: a keep-alive restarts the full TTL from the time of its turn")
     func keepAlive() throws {
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 10)
@@ -112,9 +113,7 @@ import TestSupport
         #expect(try Self.lease(rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)))).ttl == 0)
     }
 
-    @Test(
-        "lease: bug SU2: a keep-alive after a silence counts from when it came"
-    )
+    @Test("lease: bug SU2: a keep-alive after an idle period counts from its arrival")
     func keepAliveAfterSilence() throws {
         // Given a member that slept since the lease was granted, as an idle one does
         let rig = try ReplicaRig.started()
@@ -122,7 +121,7 @@ import TestSupport
         // When a keep-alive is the next thing to come in
         let response = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)), after: 9_000)
         #expect(try Self.lease(response).ttl == 10)
-        // Then the lease lives for all of its time from there
+        // Then the lease lives for its full TTL from there
         rig.settle(after: 5_000)
         rig.settle(after: 4_900)
         #expect(try rig.content().leases == [5: 10])
@@ -139,9 +138,9 @@ import TestSupport
         }
         rig.settle(after: 9_850)
         #expect(try rig.content().leases == [6: 10])
-        // When that one is kept alive before the next look
+        // When that one is kept alive before the next check
         let response = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 6)), after: 200)
-        // Then its time is over, and who heard so finds no key of it
+        // Then it has expired, and a client that learns this finds none of its keys
         #expect(try Self.lease(response).ttl == 0)
         #expect(try rig.content().keys.isEmpty)
         #expect(try rig.content().leases.isEmpty)
@@ -157,7 +156,7 @@ import TestSupport
         // When one is kept alive in the next turn, and one after that
         let first = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 5)), after: 6_000)
         let second = rig.ask(.leaseKeepAlive(LeaseKeepAliveRequest(id: 6)), after: 400)
-        // Then both have their full time, and the third ends
+        // Then both have their full TTL, and the third ends
         #expect(try Self.lease(first).ttl == 5)
         #expect(try Self.lease(second).ttl == 5)
         rig.settle(after: 200)
@@ -169,7 +168,7 @@ import TestSupport
     // If the response is made when the request comes, and leaves when the disk has finished, a client relies on three
     // more seconds of a lock that somebody else has by then.
     @Test(
-        "L1, L3: a lease has its full time from when its grant or renewal is acknowledged, however late"
+        "L1, L3: a lease has its full TTL from when its grant or renewal is acknowledged, however late"
     )
     func lateResponse() throws {
         let rig = try ReplicaRig.started()
@@ -208,7 +207,8 @@ import TestSupport
         #expect(try Self.lease(rig.output.outcome(of: renewal)).ttl == 2)
     }
 
-    @Test("L7: under a new leader a lease can be kept alive until its time and the grace are over")
+    @Test(
+        "L7: under a new leader a lease can be renewed until its TTL and grace period have passed")
     func keepAliveInGrace() throws {
         let rig = try ReplicaRig.started()
         for id in [5, 6] as [Int64] { try Self.granted(rig, id: id, ttl: 10) }
@@ -242,7 +242,7 @@ import TestSupport
         #expect(unknown == DecodedTimeToLive(id: 6, ttl: -1, grantedTTL: 0, keys: []))
     }
 
-    // Without this, it ends the process, as often as a client comes back to keep its lease alive.
+    // Without this, it terminates the process, as often as a client comes back to keep its lease alive.
     @Test("lease: a corrupt page fails the queries that need it entirely; the member continues")
     func corruptKeys() throws {
         // Given a lease whose keys fill several pages, of a user who may write them
@@ -274,7 +274,7 @@ import TestSupport
                 .leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: true)),
                 by: .user(Caller(name: AuthState.root, revision: 99)))
             again.settle()
-            // Then no response has only some of the keys, and the member goes on
+            // Then no response has only some of the keys, and the member continues
             #expect(again.replica.failure == nil, "page \(page)")
             if again.output.outcome(of: renewal) == corrupt { refusedRenewals += 1 }
             let received = again.output.outcome(of: query)
@@ -300,7 +300,7 @@ import TestSupport
         #expect(rig.output.outcomes.map(\.ticket) == [grant, query])
     }
 
-    @Test("lease: after a restart each lease has its full time again and an election timeout more")
+    @Test("lease: after a restart each lease has its full TTL again and an election timeout more")
     func restart() throws {
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 10)
@@ -348,14 +348,14 @@ import TestSupport
         let again = try ReplicaRig(disk: rig.disk.afterCrash(.nothing), now: rig.now, adjust)
         again.start()
         again.settle()
-        // Then the lease lives for all of its time
+        // Then the lease lives for its full TTL
         while again.now < began + 9950 { again.settle(after: 20) }
         #expect(try again.content().leases == [5: 10])
         again.settle(after: 2000)
         #expect(try again.content().leases.isEmpty)
     }
 
-    /// Of scenario single, seed 9000132.
+    /// From scenario single, seed 9000132.
     @Test("lease: the extensions by successive leaders do not accumulate")
     func leadersInTurn() throws {
         let adjust = Self.persisting(each: 100)
@@ -375,7 +375,7 @@ import TestSupport
         #expect(try rig.content().leases.isEmpty)
     }
 
-    /// Of scenario rolling, seed 70002201 with `--short`.
+    /// From scenario rolling, seed 70002201 with `--short`.
     @Test("lease: an expired one is not persisted again, which would delay its revocation")
     func notPersistedOnceExpired() throws {
         let rig = try ExecutorRig()
@@ -391,7 +391,7 @@ import TestSupport
         #expect(try begin(10_000) == written)
     }
 
-    @Test("lease: one granted again under an id whose time is persisted has all of its time")
+    @Test("lease: a new lease gets its full TTL although a remaining TTL was persisted for its ID")
     func grantedAgainAtCheckpoint() throws {
         let adjust = Self.persisting(each: 500_000)
         let rig = try ReplicaRig.started(adjust)
@@ -444,7 +444,7 @@ import TestSupport
         #expect(try Self.lease(rig.output.outcome(of: next)).ttl == 3600)
     }
 
-    @Test("lease: one that is granted again in the batch that ends the old one of its id lives on")
+    @Test("lease: one that is granted in the batch that expires an old lease with its ID survives")
     func grantedAgain() throws {
         let rig = try ReplicaRig.started()
         try Self.granted(rig, id: 5, ttl: 10)

@@ -82,14 +82,14 @@ import TestSupport
         }
     }
 
-    @Test("upgrade: the store of an older release gets what it lacks before anything else")
+    @Test("upgrade: an older release's store is upgraded before any request is executed")
     func upgrade() throws {
         // Given a store without the table of revision times
         let old = try ReplicaRig.started()
         try #require(old.replica.tip).connection.execute(
             "BEGIN; DROP TABLE revision_time; COMMIT")
         _ = old.ask(.put("a", "1"))
-        // Saved with the word that the one before is committed: this release finds the store without the table.
+        // Saved with a record that the one before is committed: this release finds the store without the table.
         _ = old.ask(.put("b", "1"))
         _ = try old.read { (reader, _) throws(StorageError) in
             #expect(try !Schema.isCurrent(on: reader.connection))

@@ -13,9 +13,10 @@ import TestSupport
 
 @Suite struct ReplicaSpaceTests {
     // The leader sends one more message at each heartbeat, however long the disk stalls. Without this, the follower
-    // takes them all until its log's queue is full, which ends the process.
+    // takes them all until its log's queue is full, which terminates the process.
     @Test(
-        "disk: a follower whose log is not saved for long takes no more entries, and goes on later")
+        "disk: a follower whose log is not saved for long takes no more entries, and continues later"
+    )
     func silentDisk() throws {
         let follower = try Follower()
         let rig = follower.rig
@@ -30,7 +31,7 @@ import TestSupport
     }
 
     // Without this, the leader sends them all again, as long as the disk is full.
-    @Test("disk: a follower does not say that it lacks entries while it has no space for them")
+    @Test("disk: a follower does not report missing entries while it has no space for them")
     func fullDisk() throws {
         // Given a log that finds no space
         let follower = try Follower()

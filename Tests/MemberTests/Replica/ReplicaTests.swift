@@ -36,9 +36,7 @@ import TestSupport
         #expect(try rig.content().keys["a"]?.modified == 2)
     }
 
-    @Test(
-        "responses: batches that run on top of each other are served in order"
-    )
+    @Test("responses: pipelined batches are served in order")
     func speculation() throws {
         let rig = try ReplicaRig.started()
         rig.output.clear()
@@ -105,7 +103,7 @@ import TestSupport
             rig.output.outcomes.map { RequestOrigin.call($0.ticket) }
                 == requests.suffix(2).map(\.origin))
         #expect(rig.output.outcomes.allSatisfy { $0.outcome == tooMany })
-        // What keeps the cluster alive is still taken.
+        // High-priority requests are still accepted.
         rig.output.clear()
         let alarm = ReplicaRequest(
             ticket: CallTicket(loop: 0, slot: 0, generation: 2), body: .alarm(AlarmRequest()),
@@ -167,9 +165,7 @@ import TestSupport
         #expect(rig.output.outcomes.count == 2)
     }
 
-    @Test(
-        "events: a loop hears from which revision on they follow; one that leaves hears none"
-    )
+    @Test("events: a subscriber learns its start revision, and gets no events after unsubscribing")
     func subscriptions() throws {
         let rig = try ReplicaRig.started()
         _ = rig.ask(.put("a", "1"))
@@ -276,7 +272,7 @@ import TestSupport
         #expect(rig.output.reports.contains(.readable))
     }
 
-    @Test("idle: a sole leader with nothing to do sleeps until something of its own is due")
+    @Test("idle: an idle single-node leader sleeps until its next timer")
     func idle() throws {
         let rig = try ReplicaRig.started()
         rig.settle(after: 1000)
@@ -307,7 +303,7 @@ import TestSupport
 
     // MARK: failures
 
-    @Test("failure: an error of the log ends everything with 'server stopped'")
+    @Test("failure: a log error fails all requests with 'server stopped'")
     func logFails() throws {
         // Given requests in every place where one can wait
         let rig = try ReplicaRig.started()
@@ -339,7 +335,7 @@ import TestSupport
         }
     }
 
-    @Test("disk full: puts are refused, deletions go on, the alarm is raised and clears itself")
+    @Test("disk full: puts are refused, deletions continue, the alarm is raised and clears itself")
     func diskFull() throws {
         // Given a disk with less space than the next checkpoint might need
         let rig = try ReplicaRig.started()
@@ -370,7 +366,7 @@ import TestSupport
         #expect(rig.output.reports.suffix(2) == [.diskFull(true), .diskFull(false)])
     }
 
-    @Test("disk full: where even prepared space is refused writes end cleanly, until there is some")
+    @Test("disk full: if preallocated space cannot be written, writes fail until space is free")
     func refusedInPreparedSpace() throws {
         let rig = try ReplicaRig.started()
         rig.output.clear()
@@ -395,7 +391,7 @@ import TestSupport
     }
 
     // Without this, it sleeps until something else comes, and the client waits as long.
-    @Test("disk full: a sole member whose log waits for space retries automatically")
+    @Test("disk full: a single node whose log waits for space retries automatically")
     func looksAgain() throws {
         let rig = try ReplicaRig.started()
         rig.turn(after: DiskSpaceMonitor.checkMilliseconds)
@@ -427,11 +423,11 @@ import TestSupport
         for number in 0..<10 { _ = rig.ask(.put("k\(number)", "1")) }
         rig.disk.setCapacity(rig.disk.usedBytes)
         #expect(throws: StorageError.self) { try rig.log.housekeep() }
-        // When clients go on
+        // When clients continue
         for number in 0..<60 {
             _ = rig.ask(puts ? .put("b", "\(number)") : .delete("k\(number)"), after: 50)
         }
-        // Then they hear that there is no space, and nothing worse
+        // Then they get NOSPACE errors, and no other failure
         #expect(rig.replica.failure == nil)
         #expect(rig.ask(.put("b", "1")) == .failure(EtcdError.noSpace.status))
     }

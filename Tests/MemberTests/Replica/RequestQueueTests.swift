@@ -1,4 +1,4 @@
-// RequestQueueTests.swift: who may still join requests that wait.
+// RequestQueueTests.swift: admission to the request queue, and its order.
 // Belongs here: order, bytes, the reserve. Never here: what a replica does with them (ReplicaTests).
 
 import Testing
@@ -65,7 +65,7 @@ import Testing
         #expect(Admission.admits(request, count: countMax, bytes: bytesMax))
         #expect(!Admission.admits(request, count: countMax + count, bytes: 0))
         #expect(!Admission.admits(request, count: 1, bytes: bytesMax + bytes))
-        // They leave places to what keeps the cluster alive.
+        // They leave slots for high-priority requests.
         #expect(Admission.admits(Self.keepAlive, count: countMax + count, bytes: bytesMax + bytes))
     }
 

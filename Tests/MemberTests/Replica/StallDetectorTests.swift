@@ -70,7 +70,8 @@ import TestSupport
         world.put("1", "2", "3")
         world.run(milliseconds: 2000)
         #expect(watch.isOpen && strict.isOpen)
-        // When it has not progressed for three election timeouts, then they end, the first so that it goes on elsewhere
+        // When it has not progressed for three election timeouts, then they end, the first so that it continues
+        // elsewhere
         world.run(milliseconds: 2000)
         #expect(watch.status == EtcdError.stopped.status)
         #expect(strict.status == EtcdError.noLeader.status)

@@ -39,7 +39,7 @@ import Testing
         #expect(next.rows.isEmpty && next.kinds == 0)
     }
 
-    @Test("alarms: one that an operator raised, too, is theirs to clear")
+    @Test("alarms: one that an operator also raised must be cleared manually")
     func operators() throws {
         let connection = try Self.store()
         var registry = try AlarmRegistry(connection: connection, ownID: Self.own)

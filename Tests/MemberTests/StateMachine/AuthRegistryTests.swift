@@ -12,7 +12,7 @@ import Testing
     private static let user = Array("u".utf8)
     private static let role = Array("r".utf8)
 
-    /// A book with a user who may write all keys from "a" to "b".
+    /// A registry with a user who may write all keys from "a" to "b".
     private static func registry() throws -> AuthRegistry {
         let connection = try Connection(path: ":memory:")
         try Schema.create(on: connection)

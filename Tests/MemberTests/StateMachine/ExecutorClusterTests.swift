@@ -137,7 +137,7 @@ final class ClusterRig {
         #expect(try cluster.refusal(.memberAdd(request, nonce: 1)) == .peerURLExists)
     }
 
-    @Test("G18: an id that is a member's, or was one's, is not given again")
+    @Test("G18: the ID of a current or former member is never reused")
     func usedID() throws {
         var settings = ExecutorSettings()
         settings.maxLearners = 9
@@ -153,7 +153,7 @@ final class ClusterRig {
         #expect(try cluster.add(["http://x:1"], isLearner: true, nonce: 8).added.id != first.id)
     }
 
-    @Test("K2: a cluster has at most as many members as a list of them can hold")
+    @Test("K2: the cluster size is limited to the capacity of a member list")
     func tooManyMembers() throws {
         let cluster = try ClusterRig(others: Array(repeating: .voter, count: 30))
         #expect(try cluster.add(["http://x:1"]).members.count == ClusterLimits.membersMax)
@@ -176,7 +176,7 @@ final class ClusterRig {
         #expect(try loose.add(["http://x:1"]).members.count == 4)
     }
 
-    @Test("K4: a sole member may add a voter, but not a second one before the first has started")
+    @Test("K4: a single node may add a voter, but not a second one before the first has started")
     func firstPair() throws {
         let cluster = try ClusterRig(others: [])
         let response = try cluster.add(["http://x:1"])
@@ -260,7 +260,7 @@ final class ClusterRig {
         #expect(try cluster.members.first { $0.id == 2 } == wanted)
     }
 
-    @Test("K9: name and client URLs are published once; saying the same again changes nothing")
+    @Test("K9: name and client URLs are published once; repeating them changes nothing")
     func publish() throws {
         let cluster = try ClusterRig(others: [])
         let added = try cluster.add(["http://x:1"]).added
@@ -292,7 +292,7 @@ final class ClusterRig {
         #expect(try cluster.refusal(Self.promote(50)) == .memberNotFound)
     }
 
-    @Test("K6: a learner that was never heard of is not in sync")
+    @Test("K6: a learner that has never responded is not in sync")
     func unknownProgress() throws {
         let cluster = try ClusterRig(others: [.learner])
         cluster.view.peers = []
@@ -322,7 +322,7 @@ final class ClusterRig {
         #expect(try cluster.members.allSatisfy { $0.role == .voter })
     }
 
-    @Test("rejoin: a member that can be heard, the leader, and an unknown id are not replaced")
+    @Test("rejoin: a reachable member, the leader, and an unknown id are not replaced")
     func replaceRunning() throws {
         let cluster = try ClusterRig(others: [.voter, .voter])
         #expect(try cluster.refusal(Self.replace(2)) == .memberExists)

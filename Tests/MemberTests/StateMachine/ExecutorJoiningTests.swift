@@ -70,7 +70,7 @@ import Testing
         }
         #expect(try beyond(two) == ["n-3"])
         #expect(try cluster.refusal(join("n-4", "http://n-4:1")) == .notCapable)
-        // An operator's word is about the number alone, and that of the release before, which leaves the pods out.
+        // An operator's declaration has only the count, and so does that of the previous release, which omits the pods.
         #expect(try beyond(.with { $0.count = 2 }).isEmpty)
         #expect(try beyond(.with { ($0.count, $0.version, $0.statefulSet) = (2, 8, "n") }).isEmpty)
     }

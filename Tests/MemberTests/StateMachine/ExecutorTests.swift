@@ -64,7 +64,7 @@ import Testing
         #expect(rig.refusal(.put(PutRequest(key: "a", ignoreValue: true))) == missing)
     }
 
-    @Test("put: a lease must live; nothing is written for a request that is refused")
+    @Test("put: the lease must exist, and a refused request writes nothing")
     func refusedPut() throws {
         let rig = try ExecutorRig()
         #expect(rig.refusal(.put("a", "1", lease: 9)) == .refused(.leaseNotFound))
@@ -76,7 +76,7 @@ import Testing
 
     // MARK: deletions
 
-    @Test("delete: all of a range go in one revision, in key order; of nothing it changes nothing")
+    @Test("delete: a range is deleted in one revision, in key order; an empty range is a no-op")
     func deleteRange() throws {
         let rig = try ExecutorRig()
         for key in ["c", "a", "b", "d"] { try rig.run(.put(key, key)) }
@@ -97,7 +97,7 @@ import Testing
 
     // MARK: transactions
 
-    @Test("txn: operations see those before them, and the headers inside say what they see")
+    @Test("txn: operations see earlier ones, and their headers report the revision that they see")
     func order() throws {
         let rig = try ExecutorRig()
         try rig.run(.put("a", "1"))
@@ -168,7 +168,8 @@ import Testing
         #expect(try rig.content() == ["a=@2", "b=no@3"])
     }
 
-    @Test("txn: what the path taken cannot do refuses all of it; the other path is not looked at")
+    @Test(
+        "txn: an error in the chosen branch fails the transaction; the other branch is not checked")
     func checks() throws {
         let rig = try ExecutorRig()
         try rig.run(.put("a", "1"))
@@ -305,7 +306,7 @@ import Testing
 
     // MARK: leases
 
-    @Test("lease: a short time is raised to the minimum, ids are free or refused, 0 is chosen")
+    @Test("lease: a short TTL is raised to the minimum, a used ID is refused, and ID 0 is assigned")
     func grant() throws {
         let rig = try ExecutorRig()
         func grant(_ ttl: Int64, _ id: Int64) throws -> DecodedLeaseResponse {
@@ -324,8 +325,7 @@ import Testing
         #expect(rig.executor.keys.revision == 1)
     }
 
-    @Test(
-        "lease: revoking takes its keys in one revision; unknown is refused; keys that moved stay")
+    @Test("lease: revoking deletes the attached keys in one revision; an unknown lease is refused")
     func revoke() throws {
         let rig = try ExecutorRig()
         for id in [5, 6] as [Int64] { try rig.run(.leaseGrant(LeaseGrantRequest(ttl: 10, id: id))) }
@@ -343,7 +343,7 @@ import Testing
 
     // MARK: maintenance
 
-    @Test("compaction: it must lie ahead of the former one and not in the future; 0 is right once")
+    @Test("compaction: compacted and future revisions are refused; revision 0 is accepted once")
     func compact() throws {
         let rig = try ExecutorRig()
         for number in 0..<3 { try rig.run(.put("a", "\(number)")) }
@@ -377,9 +377,7 @@ import Testing
         #expect(rig.executor.alarms == [AlarmRow(member: 5, kind: 2)])
     }
 
-    @Test(
-        "alarms: corrupt data refuses every change, short space only what grows"
-    )
+    @Test("alarms: CORRUPT refuses every change, NOSPACE only those that grow the store")
     func alarmsRefuse() throws {
         let rig = try ExecutorRig()
         try rig.run(.put("a", "1"))
@@ -404,7 +402,7 @@ import Testing
         }
     }
 
-    @Test("quota: what does not fit raises the alarm, by the cost of the larger list")
+    @Test("quota: exceeding it raises the alarm; a transaction costs as much as its larger branch")
     func quota() throws {
         let settings = ExecutorSettings(quotaBytes: 10_000)
         func refusal(_ bytes: Int64, _ body: ReplicaRequest.Body) throws -> (RequestFailure?, UInt8)

@@ -83,7 +83,7 @@ import Testing
         #expect(clock.expired(now: Tick(milliseconds: 12_500), limit: 1) == [1])
     }
 
-    @Test("clock: one long turn excuses a lease, and not the next one again")
+    @Test("clock: a lease is extended for one long turn, but not for a second one")
     func excused() {
         var clock = LeaseClock()
         clock.insert(Self.lease(1, ttl: 2, at: 0))

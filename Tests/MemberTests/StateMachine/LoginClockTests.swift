@@ -13,7 +13,7 @@ import Testing
 @Suite struct LoginClockTests {
     private func at(_ time: UInt64) -> Tick { Tick(milliseconds: time) }
 
-    @Test("login clock: a login ends so long after its last use, and is counted for its user")
+    @Test("login clock: a login expires a fixed time after its last use, and is counted per user")
     func lifetime() {
         var clock = LoginClock(lifetimeMilliseconds: 100)
         clock.add([1], of: [7], now: at(0))
@@ -75,9 +75,9 @@ import Testing
         #expect(clock.evictionCandidate(by: [9], userMax: 3, max: 4) == [1])
     }
 
-    // Go's client logs in for each stream that it opens. Without this, 30 a second fill the places of a user in less
+    // Go's client logs in for each stream that it opens. Without this, 30 a second fill the slots of a user in less
     // time than logins live, and from then on each is refused.
-    @Test("login: one more than a user may have ends another, and none that is in use")
+    @Test("login: exceeding a user's limit evicts another login, but none that is in use")
     func limit() throws {
         let rig = try ExecutorRig()
         let commands: [AuthCommand] = [

@@ -19,7 +19,7 @@ import Testing
             connection: connection, lifetimeMilliseconds: 100, now: Tick(milliseconds: time))
     }
 
-    @Test("logins: the rows are those that have time left, also for the next leader")
+    @Test("logins: only unexpired logins are stored, also for the next leader")
     func rows() throws {
         let connection = try Connection(path: ":memory:")
         try Schema.create(on: connection)

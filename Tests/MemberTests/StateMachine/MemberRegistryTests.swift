@@ -14,7 +14,7 @@ import Testing
         MemberRow(id: id, name: name, peerURLs: [], clientURLs: [], role: .voter)
     }
 
-    @Test("members: what is changed is stored, and everybody has to look at it")
+    @Test("members: changes are persisted, and flagged until the next batch")
     func changes() throws {
         let connection = try Connection(path: ":memory:")
         try Schema.create(on: connection)

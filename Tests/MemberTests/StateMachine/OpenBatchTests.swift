@@ -57,7 +57,7 @@ import Testing
         #expect(batch.takeOperations() == KeyOperations())
     }
 
-    @Test("open batch: of a lease that ended twice what it was first comes last")
+    @Test("open batch: ended leases are returned newest first, also if an ID ended twice")
     func endedLeases() {
         var batch = Self.batch()
         batch.ended(Self.lease(7, until: 100))

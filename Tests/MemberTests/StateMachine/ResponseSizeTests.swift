@@ -22,7 +22,7 @@ import Testing
         .put(key, String(repeating: "v", count: 1 << 20))
     }
 
-    @Test("txn: lists that are too long together refuse it, and it alone, before it has written")
+    @Test("txn: oversized range results fail only that transaction, before it writes")
     func transaction() throws {
         let rig = try ExecutorRig()
         try rig.run(Self.large("a"))
@@ -97,7 +97,7 @@ import Testing
         #expect(call.status == EtcdError.responseTooLarge.status)
     }
 
-    @Test("delete: more former values than fit into a response refuse it, and all keys stay")
+    @Test("delete: it is refused if the previous values exceed the response limit, and keys stay")
     func deletion() throws {
         let rig = try ExecutorRig()
         let count = RangeLimits.unsplitResponseBytesMax >> 20

@@ -1,4 +1,4 @@
-// SharedLeasesTests.swift: leases that event loops renew while the replica looks elsewhere.
+// SharedLeasesTests.swift: leases that event loops renew without involving the replica.
 // Belongs here: the board with the clock, and with a whole member. Never here: the clock alone
 // (LeaseClockTests). Source: Rules.md L3, L11.
 
@@ -20,14 +20,12 @@ import Testing
         return clock
     }
 
-    @Test(
-        "board: a lease renewed there is not due at its former deadline, and comes off when looked at"
-    )
+    @Test("shared leases: a renewal moves the deadline, and an expiry check unshares the lease")
     func renewal() {
         let board = SharedLeases()
         var clock = Self.clock(board)
         #expect(board.renew(1, now: Self.tick(1_500)) == 2)
-        // A loop whose clock was read earlier does not take the time back.
+        // A loop with an older clock reading does not move the deadline back.
         #expect(board.renew(1, now: Self.tick(1_200)) == 2)
         #expect(clock[1]?.deadline == Self.tick(3_500))
         #expect(clock.bySoonestExpiry().map(\.deadline) == [Self.tick(3_500)])
@@ -37,7 +35,9 @@ import Testing
         #expect(clock.expired(now: Self.tick(3_500), limit: 1) == [1])
     }
 
-    @Test("board: no loop renews a lease that is found expired, removed, persisted or unknown")
+    @Test(
+        "shared leases: no loop renews a lease that is found expired, removed, persisted or unknown"
+    )
     func off() {
         let board = SharedLeases()
         var clock = Self.clock(board)
@@ -51,7 +51,7 @@ import Testing
         clock.checkpoint(1, remaining: 1, entry: 0)
         #expect(board.renew(1, now: Self.tick(1_000)) == nil)
         #expect(clock[1]?.deadline == Self.tick(3_000))
-        // Until its full time is persisted again, a renewal has to come by the replica.
+        // Until its full TTL is persisted again, a renewal has to come by the replica.
         if let lease = clock[1] { clock.share(lease) }
         #expect(board.renew(1, now: Self.tick(1_000)) == nil)
         #expect(board.renew(9, now: Self.tick(1_000)) == nil)
@@ -62,7 +62,7 @@ import Testing
         #expect(clock[1]?.deadline == Self.tick(3_700))
     }
 
-    @Test("L3: board: no loop renews a lease whose time is over")
+    @Test("L3: shared leases: no loop renews an expired lease")
     func tooLate() {
         let board = SharedLeases()
         let clock = Self.clock(board)
@@ -93,7 +93,7 @@ import Testing
     }
 
     @Test(
-        "replica: a lease is not renewed by loops before its grant is agreed, nor once the store stopped"
+        "replica: a lease is not renewed by loops before its grant is committed, nor once the store stopped"
     )
     func unshared() throws {
         let rig = try ReplicaRig.started()

@@ -17,7 +17,7 @@ import Testing
         return cache
     }
 
-    @Test("counts: a page that begins after the last key and not after the next is known")
+    @Test("counts: a page that starts between the cached last key and next key is a cache hit")
     func known() {
         let cache = Self.cache()
         for key in ["c\0", "d", "e\u{7f}", "f"] as [Bytes] {
@@ -26,7 +26,7 @@ import Testing
         }
     }
 
-    @Test("counts: further on, the last page before counts, with the keys in between")
+    @Test("counts: a later start uses the nearest earlier page, and reports the gap")
     func gap() {
         var cache = Self.cache()
         cache.insert(
@@ -40,7 +40,7 @@ import Testing
         }
     }
 
-    @Test("counts: a place before the page, another end or another revision is not known")
+    @Test("counts: an earlier start, another range end or another revision is a cache miss")
     func unknown() {
         let cache = Self.cache()
         for key in ["a", "c"] as [Bytes] {

@@ -51,7 +51,7 @@ import TestSupport
         #expect(try directory.identity() == identity)
     }
 
-    @Test("directory: a second process is kept out until the first lets go")
+    @Test("directory: a second process is locked out until the first releases the lock")
     func locked() throws {
         let disk = FaultyDisk()
         var first: DataDirectory? = try DataDirectory(path: "data", disk: disk)
@@ -121,7 +121,7 @@ import TestSupport
     }
 
     @Test(
-        "directory: those above it are made too, and all of the names survive a power failure",
+        "directory: parent directories are created, and all of them survive a power failure",
         arguments: ["a/b/data", "/a/b", "data/", "a/data//"])
     func missingParents(path: String) throws {
         let disk = FaultyDisk()
@@ -131,7 +131,7 @@ import TestSupport
     }
 
     @Test(
-        "directory: it is taken if the one above is closed to us, or cannot be synced",
+        "directory: it is accepted if its parent is inaccessible or cannot be synced",
         arguments: [EACCES, EINVAL])
     func closedParent(code: Int32) throws {
         let disk = FaultyDisk()

@@ -6,7 +6,7 @@ import Testing
 @testable import Member
 
 @Suite struct LoadTrendTests {
-    /// The numbers of the looks, from 1, at which a burst has ended.
+    /// The numbers of the samples, from 1, at which a burst has ended.
     private func endings(_ growths: [Int]) -> [Int] {
         var (trend, total) = (LoadTrend(), 0)
         return growths.compactMap { growth in
@@ -16,7 +16,7 @@ import Testing
         }
     }
 
-    @Test("a burst has ended after three looks that find only a trickle")
+    @Test("a burst has ended after three samples with little load")
     func burst() {
         #expect(endings([9000, 9000, 10, 10, 10, 9000]) == [5])
     }

@@ -29,7 +29,7 @@ import TestSupport
         disk.plant("\(directory.logPath)/\(Self.segment)", [1])
     }
 
-    /// What a start that must fail says.
+    /// The error of a start that must fail.
     private func refusal(
         _ disk: FaultyDisk, _ path: String = "data", folder: String? = "/wal"
     ) throws -> String {
@@ -58,7 +58,7 @@ import TestSupport
     }
 
     @Test(
-        "separate log: it lies where the flag says, and is found without the flag, and after a loss of power"
+        "separate log: it is created at the flag's path, and found without the flag after power loss"
     )
     func found() throws {
         let disk = FaultyDisk()
@@ -82,7 +82,7 @@ import TestSupport
         #expect(try disk.list("data/log") == [Self.segment])
     }
 
-    @Test("separate log: a log whose disk is not mounted, or is empty, is named, and none is begun")
+    @Test("separate log: an unmounted or empty log disk is reported, and no new log is created")
     func logMissing() throws {
         for isMountPoint in [false, true] {
             let disk = FaultyDisk()
@@ -118,7 +118,7 @@ import TestSupport
         let disk = FaultyDisk()
         try member(disk)
         try copy(disk, "data", to: "copy")
-        // Moved with everything: it goes on, and the one left behind is the old copy
+        // Moved with everything: it continues, and the one left behind is the old copy
         var directory: DataDirectory? = try start(disk, "copy")
         #expect(directory?.logPath == Self.place)
         #expect(throws: StorageError.disk(.locked(path: "\(Self.place)/LOCK"))) { try start(disk) }
@@ -128,14 +128,14 @@ import TestSupport
                 "does not belong to data in its current state: it was last used with copy"))
         #expect(try refusal(disk, folder: nil).contains("last used with copy"))
         #expect(try start(disk, "copy").logPath == Self.place)
-        // An older copy of the log is none either
+        // An older copy of the log is refused too
         try copy(disk, Self.place, to: "old")
         _ = try start(disk, "copy")
         try copy(disk, "old", to: Self.place)
         #expect(try refusal(disk, "copy").contains("last used with a newer state of it"))
     }
 
-    @Test("separate log: commands that read take no log away from the member that has it")
+    @Test("separate log: read-only commands do not take ownership of a member's log")
     func commands() throws {
         let disk = FaultyDisk()
         try member(disk)
@@ -144,9 +144,7 @@ import TestSupport
         #expect(try start(disk).logPath == Self.place)
     }
 
-    @Test(
-        "separate log: a member that has begun keeps its log, and says how to move it; then that works"
-    )
+    @Test("separate log: an existing log stays in place, and the advice on moving it works")
     func moved() throws {
         for first in [nil, "/wal"] {
             let disk = FaultyDisk()
@@ -171,7 +169,7 @@ import TestSupport
         }
     }
 
-    @Test("separate log: of two logs none is chosen")
+    @Test("separate log: if two logs exist, neither is chosen")
     func twoLogs() throws {
         let disk = FaultyDisk()
         try member(disk, folder: nil)
@@ -183,7 +181,7 @@ import TestSupport
         #expect(try start(disk, folder: nil).logPath == "data/log")
     }
 
-    @Test("separate log: a start that failed decides nothing")
+    @Test("separate log: a failed start does not fix the log's location")
     func corrected() throws {
         let disk = FaultyDisk()
         #expect(try start(disk, folder: nil).logPath == "data/log")
@@ -193,7 +191,7 @@ import TestSupport
     }
 
     @Test(
-        "separate log: after a crash at any moment of a start the next one goes on",
+        "separate log: after a crash at any moment of a start the next one continues",
         arguments: [Survival.nothing, .everything, .evens, .odds, .random(seed: 7)])
     func crashes(survival: Survival) throws {
         for hasBegun in [false, true] {
@@ -245,7 +243,7 @@ import TestSupport
         ) { try start(disk) }
     }
 
-    @Test("separate log: a path with anything in it comes back")
+    @Test("separate log: a path with spaces and newlines round-trips")
     func path() {
         let mark = LogMark(marks: [.max, 1], location: "/a b\nwith c\n/d")
         #expect(LogMark(text: mark.text) == mark)

@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct LoopStoreTests {
     // If those that long reads needed once are kept permanently, large machines run out of reader slots.
-    @Test("of the readers that many long reads had, a few are kept")
+    @Test("only a few readers are kept after many long reads")
     func idleReaders() throws {
         let store = LoopStore(pages: try ReplicaRig.started().pages) { _ in }
         var readers: [LoopReader] = []

@@ -245,7 +245,7 @@ import Testing
         #expect(total == whole.count)
     }
 
-    @Test("range: what is held of a large response is read once, the rest of it twice")
+    @Test("range: the buffered part of a large response is read once, and the rest twice")
     func heldParts() throws {
         let rig = try ExecutorRig()
         for number in 0..<400 {
@@ -278,7 +278,7 @@ import Testing
     }
 
     // Without this, all the rest of such a list is read for each page of it.
-    @Test("range: a large page costs the same if the order is asked for in which keys come anyway")
+    @Test("range: an explicit ascending key order adds no cost to a large page")
     func askedOrder() throws {
         // Given a page of 2 MiB and many keys behind it
         let rig = try ExecutorRig()
@@ -349,7 +349,7 @@ import Testing
     }
 
     @Test(
-        "range: at an old revision the keys that came later are passed over in steps",
+        "range: at an old revision the keys that came later are skipped in steps",
         arguments: [
             RangeRequest(key: "k", rangeEnd: "l", revision: 2),
             RangeRequest(key: "k", rangeEnd: "l", revision: 2, sortOrder: .descend),
@@ -372,7 +372,7 @@ import Testing
     // Without this, a list beside keys that were deleted keeps all other clients of its loop waiting, until they are
     // compacted.
     @Test(
-        "range: deleted keys are passed over in steps, too",
+        "range: deleted keys are skipped in steps, too",
         arguments: [
             RangeRequest(key: "k", rangeEnd: "l"),
             RangeRequest(key: "k", rangeEnd: "l", limit: 1, revision: 2),
@@ -450,7 +450,7 @@ import Testing
         }
     }
 
-    @Test("range: parts whose rows are compacted away meanwhile end the response")
+    @Test("range: a response in parts fails if its rows are compacted meanwhile")
     func partsOvertaken() throws {
         let rig = try ExecutorRig()
         for number in 0..<300 {

@@ -31,7 +31,7 @@ import Testing
         return (source.summary.corruption, source.content.revision)
     }
 
-    @Test("log: closed and open segments follow on one another, and nothing of them is written")
+    @Test("log: closed and open segments are read in sequence, and are not modified")
     func log() throws {
         let node = try node()
         try node.close(1...1)
@@ -60,7 +60,7 @@ import Testing
         #expect(try texts(node) == Self.keys(1...7))
     }
 
-    @Test("snapshot: entries up to it are skipped, packed or not", arguments: [true, false])
+    @Test("snapshot: entries up to it are skipped, compressed or not", arguments: [true, false])
     func snapshot(isPacked: Bool) throws {
         let node = try node()
         try node.snapshot(isPacked: isPacked)
@@ -98,7 +98,7 @@ import Testing
         #expect(try texts(node) == ["/old=1 1/1 v1", "/new=2 2/2 v1"])
     }
 
-    @Test("torn end: it is truncated with a warning, as the server truncates it")
+    @Test("torn tail: it is truncated with a warning, as the server truncates it")
     func tornEnd() throws {
         let node = try node()
         try node.close(1...6)
@@ -196,7 +196,7 @@ import Testing
         #expect(empty.refusal().contains("there is no log"))
     }
 
-    @Test("transaction: pages of several entries count from the one that commits them")
+    @Test("transaction: pages that span several entries apply at the entry that commits them")
     func severalEntries() throws {
         let node = try node()
         let pages = Array(0..<3)
@@ -211,7 +211,7 @@ import Testing
         #expect(node.folder.refusal().contains("entry 12"))
     }
 
-    @Test("server: a directory that one holds is refused, by its lock or by its segments")
+    @Test("server: a directory in use is detected by its lock or its segments, and refused")
     func inUse() throws {
         let node = try node()
         try node.close(1...7)
@@ -282,7 +282,7 @@ import Testing
         return "\(error?.description ?? "")"
     }
 
-    @Test("nodes: one of another cluster is refused by name, whatever both began with")
+    @Test("nodes: a node of another cluster is refused by name, even with the same first entries")
     func otherCluster() throws {
         // The first entries are the same in all clusters of one release.
         let nodes = [try node(), try node(), try node(), try node(), try node()]

@@ -1,4 +1,4 @@
-// DqliteFormatTests.swift: checksums and packed files, compared with what other programs make of the same bytes.
+// DqliteFormatTests.swift: checksums and compressed files, compared with the output of other programs.
 // Belongs here: sums and frames. Never here: whole directories (DqliteDirectoryTests.swift).
 
 import Testing
@@ -6,7 +6,7 @@ import Testing
 @testable import Offline
 
 @Suite struct DqliteFormatTests {
-    @Test("checksum: the fast one is that of the definition, in parts as well")
+    @Test("checksum: the fast implementation matches the definition, also incrementally")
     func checksum() {
         let bytes = (0..<77).map { UInt8(truncatingIfNeeded: $0 * 37 + 5) }
         for count in 0...bytes.count {
@@ -61,7 +61,7 @@ import Testing
         #expect(try unpacked(Self.frame) == (0..<150_000).map { UInt8($0 % 7) })
     }
 
-    @Test("LZ4: a changed byte or a cut is an error")
+    @Test("LZ4: a changed byte or a truncation is an error")
     func corruption() throws {
         for place in stride(from: 4, to: Self.frame.count, by: 61) {
             var bytes = Self.frame

@@ -21,7 +21,9 @@ import Testing
         return try #require(try K8sDqliteNode(path, beside: path, disk: PosixDisk())).outline
     }
 
-    @Test("outline: a node that lags is of the same cluster, one that only began alike is not")
+    @Test(
+        "outline: a lagging node is in the same cluster; one with only the same first entries is not"
+    )
     func related() throws {
         let (node, other) = (try node("a", keys: 1...6), try node("b", keys: 1...6))
         try node.close(1...5)
@@ -35,7 +37,7 @@ import Testing
         #expect(try outline(other).relation(to: whole) == .diverged(at: 8))
     }
 
-    @Test("outline: ends of two terms after common entries are no difference")
+    @Test("outline: tails of different terms after common entries still count as one cluster")
     func terms() throws {
         let node = try node("a", keys: 1...3)
         try node.close(1...5)
@@ -50,8 +52,7 @@ import Testing
     }
 
     @Test(
-        "outline: a snapshot without the log before it still has an end, and entries from before it are a link"
-    )
+        "outline: a snapshot alone has a last index, and matches a log with the preceding entries")
     func snapshot() throws {
         let node = try node("a", keys: 1...6)
         try node.snapshot()

@@ -25,7 +25,7 @@ import Testing
 
     private static let keys = ["/a=1 1/1 v1", "/b=1 2/2 v1", "/c=1 3/3 v1"]
 
-    @Test("log: what is only there is read, and no file changes or is added")
+    @Test("log: rows that are only in the WAL are read, and no file is changed or created")
     func log() throws {
         let folder = try killed()
         let names = try folder.names
@@ -40,7 +40,7 @@ import Testing
         #expect(try names.map { try folder.bytes($0) } == contents)
     }
 
-    @Test("log: it may have everything, and a database without one is read on its own")
+    @Test("log: a WAL with an empty database is read, and so is a database without a WAL")
     func alone() throws {
         let folder = try KineFolder()
         let connection = try Connection(path: "\(folder.path)/db")
@@ -55,7 +55,7 @@ import Testing
         #expect(try folder.names.contains("copy-wal") == false)
     }
 
-    @Test("log: the page that SQLite's locks lie on is in none, however large the database")
+    @Test("log: a database that grows past SQLite's lock-byte page is read without that page")
     func lockedPage() throws {
         let folder = try KineFolder()
         try folder.make("state.db", ["PRAGMA page_size = 65536; PRAGMA journal_mode = WAL"])
@@ -91,7 +91,7 @@ import Testing
         }
     }
 
-    @Test("log: what an earlier round has left behind the end is not corruption")
+    @Test("log: stale frames after the end of the WAL are not corruption")
     func earlierRound() throws {
         let (folder, server) = (try KineFolder(), try KineFolder())
         let connection = try Connection(path: "\(server.path)/db")
@@ -107,7 +107,7 @@ import Testing
         #expect(try source.content.texts.last == "/last=1 10/10 v1")
     }
 
-    @Test("database: a cut one is refused, and SQLite looks for other corruption")
+    @Test("database: a truncated file is refused, and SQLite checks for other corruption")
     func corruptDatabase() throws {
         let folder = try killed()
         let whole = try folder.bytes("state.db")
@@ -150,7 +150,7 @@ import Testing
         #expect(source.content.corruption.losses.last?.contains("\"/key-7\"") == true)
     }
 
-    @Test("server: a database that one writes is refused, and one with a change half done")
+    @Test("server: a database in use is refused, and so is one with an unfinished transaction")
     func inUse() throws {
         let folder = try killed()
         let file = try PosixDisk().open("\(folder.path)/state.db", create: false)
@@ -175,7 +175,7 @@ import Testing
         #expect(folder.refusal().contains("state.db is missing"))
     }
 
-    @Test("kinds: what is of neither server is left to others")
+    @Test("kinds: files that belong to neither kine nor k8s-dqlite are not recognized")
     func foreign() throws {
         let folder = try KineFolder()
         #expect(try folder.open() == nil)

@@ -86,7 +86,7 @@ import Testing
         #expect(times.map(\.seconds) == [3600] && times.map(\.keyCount) == [2])
     }
 
-    @Test("keys: a gap's row is none, and of two rows for compaction the greater number counts")
+    @Test("keys: gap rows are skipped, and the higher of two compaction revisions wins")
     func special() throws {
         let gap = """
             INSERT INTO kine(id, name, created, deleted, create_revision, prev_revision, lease) \

@@ -1,4 +1,4 @@
-// KineSupport.swift: a folder for the time of a test, kine's table in it, and what a source has in words.
+// KineSupport.swift: a temporary folder, kine's table in it, and a source's content as text.
 // Belongs here: what several suites need. Never here: dqlite's files (DqliteWriter.swift), expectations.
 
 import Foundation
@@ -37,7 +37,7 @@ final class KineFolder {
         try write(bytes(name), to: other)
     }
 
-    /// Makes a database, and lets go of it.
+    /// Makes a database, and closes it.
     func make(_ name: String, _ statements: [String]) throws {
         let connection = try Connection(path: "\(path)/\(name)")
         try connection.execute(
@@ -64,7 +64,7 @@ final class KineFolder {
         }
     }
 
-    /// The words with which an import of this folder ends.
+    /// The error with which an import of this folder fails.
     func refusal(_ name: String? = nil) -> String {
         do {
             return try open(name) == nil ? "unknown" : ""

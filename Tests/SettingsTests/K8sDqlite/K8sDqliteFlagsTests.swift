@@ -17,7 +17,7 @@ import Testing
         try loadK8sDqlite(arguments, files: Self.node)
     }
 
-    @Test("flags: MicroK8s' two arguments are a whole member's settings")
+    @Test("flags: MicroK8s' two arguments fully configure a member")
     func microK8s() throws {
         let loaded = try load("--listen=unix:///s/kine.sock:12379")
         let settings = loaded.configuration
@@ -35,7 +35,7 @@ import Testing
         #expect(settings.listenMetricsURLs == [])
     }
 
-    @Test("flags: places, TLS, metrics and the log are honoured")
+    @Test("flags: addresses, TLS, metrics and the log are honoured")
     func honoured() throws {
         let plain = try load(
             "--listen", "tcp://:12379", "--enable-tls=false", "--metrics", "--log-level=trace")
@@ -69,7 +69,7 @@ import Testing
         )
     }
 
-    @Test("flags: those of a member count too, unless the folder says what they say")
+    @Test("flags: member flags apply too, unless --storage-dir determines the setting")
     func others() throws {
         let loaded = try load("--quota-backend-bytes=1000000000", "--auto-compaction-retention=1h")
         #expect(loaded.configuration.quotaBackendBytes == 1_000_000_000)
@@ -96,7 +96,7 @@ import Testing
         #expect(loaded.warnings[0].hasPrefix("no effect: ETCD_NAME, LIBRAFT_TRACE: "))
     }
 
-    @Test("words: the binary's name or the flag makes a start one of k8s-dqlite")
+    @Test("arguments: the binary's name or the flag selects k8s-dqlite mode")
     func meant() {
         #expect(K8sDqliteSettings.isRequested(by: "/snap/bin/k8s-dqlite", []))
         #expect(K8sDqliteSettings.isRequested(by: "martlet", ["--storage-dir=x"]))

@@ -20,7 +20,7 @@ func loadK8sDqlite(
     return LoadedConfiguration(configuration: configuration, warnings: warnings)
 }
 
-/// The words with which a start ends; empty if it goes on.
+/// The error with which startup fails; empty if it succeeds.
 func refusalOfK8sDqlite(_ arguments: [String] = [], files: [String: String]) -> String {
     do throws(ConfigurationError) {
         _ = try loadK8sDqlite(arguments, files: files)

@@ -43,7 +43,7 @@ import Testing
         #expect(refused([], ["init.yaml": "{"]).contains("/s/init.yaml: not valid YAML"))
     }
 
-    @Test("files: an unknown key in init.yaml or update.yaml ends the start")
+    @Test("files: an unknown key in init.yaml or update.yaml fails startup")
     func unknownKeys() {
         #expect(
             refusalOfK8sDqlite(files: ["init.yaml": "Clusters:\n- b:1\nAddress: a:1"]).hasSuffix(
@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test("update.yaml: it counts for a node that is alone")
+    @Test("update.yaml: it applies to a single-node cluster")
     func update() throws {
         let own = "- ID: 7\n  Address: 10.0.0.1:19001\n  Role: 0\n"
         var files = ["info.yaml": Self.info, "update.yaml": "Address: 10.0.0.9:19001"]
@@ -93,7 +93,7 @@ import Testing
             ))
     }
 
-    @Test("cluster.yaml: members keep their places, and what is written is read as the same")
+    @Test("cluster.yaml: members keep their order, and the file round-trips")
     func written() throws {
         let rows = [3, 7, 9].map { id in
             MemberRow(

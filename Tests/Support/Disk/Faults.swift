@@ -38,7 +38,7 @@ extension Fault {
     package static var ioError: Fault { .failed(code: EIO) }
 }
 
-/// What survives a crash of that which was not synced.
+/// Which unsynced data survives a crash.
 package enum Survival: Hashable, Sendable {
     /// None of it.
     case nothing
@@ -48,7 +48,7 @@ package enum Survival: Hashable, Sendable {
     case evens
     /// Every other sector and name, beginning with the second.
     case odds
-    /// Each sector and name by the toss of a coin; the seed decides for all of them.
+    /// Each sector and name at random, determined by the seed.
     case random(seed: UInt64)
 }
 

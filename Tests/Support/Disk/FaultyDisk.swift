@@ -5,7 +5,7 @@
 import Glibc
 package import Storage
 
-/// A disk in memory with the worst behaviour its seam allows, all of it under the test's control.
+/// A disk in memory with the worst behaviour its interface allows, all of it under the test's control.
 ///
 /// Operations that change something are counted from 1, so that a test can crash after, or fail,
 /// every single one. Reading, opening and listing are not counted.
@@ -73,7 +73,7 @@ package final class FaultyDisk: Disk, @unchecked Sendable {
         guarded { quota = bytes }
     }
 
-    /// Has each write take new space, also over bytes that are there, as btrfs and ZFS do; it is given back at once.
+    /// Has each write take new space, also over bytes that are there, as btrfs and ZFS do; it is freed at once.
     package func copyOnWrite() {
         guarded { copiesOnWrite = true }
     }
@@ -81,7 +81,7 @@ package final class FaultyDisk: Disk, @unchecked Sendable {
     /// The bytes all files together have now.
     package var usedBytes: UInt64 { guarded { used } }
 
-    /// Turns one bit of a file over, in memory and on the medium.
+    /// Flips one bit of a file, in memory and on the medium.
     package func flipBit(_ path: String, offset: Int, bit: Int = 0) {
         precondition(offset < contents(path).count, "\(path) has no byte \(offset)")
         guarded { if case .file(let inode)? = names[path] { inode.flip(offset, 1 << UInt8(bit)) } }
@@ -148,7 +148,7 @@ package final class FaultyDisk: Disk, @unchecked Sendable {
         durableNames[name] = node
     }
 
-    // MARK: the seam
+    // MARK: the disk interface
 
     package func open(_ path: String, create: Bool) throws(DiskError) -> any DiskFile {
         try alive(path)

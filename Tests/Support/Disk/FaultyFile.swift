@@ -180,7 +180,7 @@ final class FaultyFile: DiskFile, @unchecked Sendable {
         do throws(DiskError) {
             try disk.count(.sync, path)
         } catch {
-            // A machine that is off fails everything; what that leaves is the crash's to decide.
+            // After a power loss every operation fails; the crash mode determines what survives.
             if !disk.isCrashed { disk.guarded { inode.failSync() } }
             throw error
         }

@@ -1,4 +1,4 @@
-// BoltBytes.swift: bbolt files in memory, and a look at all of one: for tests and the fuzzer.
+// BoltBytes.swift: bbolt files in memory, and a full scan of one, for tests and the fuzzer.
 // Belongs here: memory as source, and whole files made at once. Never here: files (Offline/InputFile.swift).
 
 @testable import Bolt

@@ -11,7 +11,7 @@ import TestSupport
 
 /// Members that share a clock and a network.
 final class ClusterWorld {
-    /// One way between two members.
+    /// A one-way link between two members.
     struct Link: Hashable {
         let from: Int
         let to: Int
@@ -20,7 +20,7 @@ final class ClusterWorld {
     private(set) var rigs: [ReplicaRig?]
     private var disks: [FaultyDisk]
     private(set) var now: UInt64 = 1000
-    /// Ways on which everything is lost.
+    /// Links that drop all messages.
     var cuts: Set<Link> = []
     private let adjust: (inout ReplicaSettings) -> Void
     private var starts = 0
@@ -28,7 +28,7 @@ final class ClusterWorld {
     private let segmentBytes: Int
     private(set) var ids: [UInt64] = []
     private(set) var snapshotFetches: [(member: Int, from: UInt64)] = []
-    /// Nothing is forwarded: connections for requests don't stand.
+    /// Nothing is forwarded: the forwarding connections are down.
     var refusesRequests = false
     private var clientURLs: [Int: String] = [:]
     /// How long each write takes on disks that are slow, in milliseconds.
@@ -93,10 +93,10 @@ final class ClusterWorld {
         }
     }
 
-    /// What a member says from its next start on that its client URL is.
+    /// The client URL that a member advertises after its next start.
     func advertise(_ place: Int, _ url: String) { clientURLs[place] = url }
 
-    /// Starts a member that was added under an id on an empty disk; returns its place.
+    /// Starts a member that was added under an id on an empty disk; returns its index.
     func join(id: UInt64) throws -> Int {
         rigs.append(nil)
         ids.append(id)
@@ -105,7 +105,7 @@ final class ClusterWorld {
         return rigs.count - 1
     }
 
-    /// Power goes: what was not synced may be lost, and the others see its connections close.
+    /// Cuts the power: what was not synced may be lost, and the others see its connections close.
     func kill(_ place: Int, _ survival: Survival = .nothing) {
         rigs[place] = nil
         writes[place] = nil
@@ -116,7 +116,7 @@ final class ClusterWorld {
         }
     }
 
-    /// Power goes, and the disk with it.
+    /// Cuts the power and discards the disk.
     func lose(_ place: Int) throws {
         kill(place)
         try addDisk()
@@ -129,7 +129,7 @@ final class ClusterWorld {
         try start(place, initialMembers: 0)
     }
 
-    /// A member by its place; traps if it is down.
+    /// A member by its index; traps if it is down.
     subscript(place: Int) -> ReplicaRig {
         guard let rig = rigs[place] else { preconditionFailure("member \(place) is down") }
         return rig
@@ -149,7 +149,7 @@ final class ClusterWorld {
 
     // MARK: running
 
-    /// Lets everybody run until nothing moves; time stands still.
+    /// Lets everybody run until idle; time stands still.
     func settle() {
         var rounds = 0
         while rounds < 1000, exchange() { rounds += 1 }
@@ -242,7 +242,7 @@ final class ClusterWorld {
         return try self[leader].output.takeResponses()
     }
 
-    // MARK: looking
+    // MARK: inspection
 
     /// The member that leads in the highest term.
     var leader: Int? {

@@ -5,7 +5,7 @@
 @testable import Member
 @testable import Services
 
-/// A call as its carrier hands it over.
+/// A call as the transport delivers it.
 final class CountedCall: ClientCall {
     let credentials = Credentials()
     var work = CallWork.none

@@ -83,7 +83,7 @@ final class FakeLoop: LoopEnvironment {
         due.forEach { $0.body() }
     }
 
-    /// Drops what waits: it holds the front end, which holds this loop.
+    /// Drops what waits: it holds the request router, which holds this loop.
     func forget() {
         turns = []
         heldSteps = nil

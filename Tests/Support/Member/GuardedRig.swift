@@ -1,4 +1,4 @@
-// GuardedRig.swift: a member as its clients reach it: front end, replica and store, on one thread.
+// GuardedRig.swift: a member as its clients reach it: request router, replica and store, on one thread.
 // Belongs here: driving calls to their end. Never here: expectations, users (AuthSupport.swift); the fuzzer of
 // permissions uses it too.
 
@@ -8,7 +8,7 @@ import Storage
 @testable import Member
 @testable import Services
 
-/// A member, the front end of one loop of it, and clients that hold tokens.
+/// A member, the request router of one loop of it, and clients that hold tokens.
 final class GuardedRig {
     let rig: ReplicaRig
     let loop = FakeLoop()
@@ -36,7 +36,7 @@ final class GuardedRig {
         loop.forget()
     }
 
-    /// Makes a call and lets everything run until nothing moves.
+    /// Makes a call and lets everything run until idle.
     @discardableResult
     func call(
         _ method: Method, _ message: [UInt8], token: String? = nil, commonName: String? = nil

@@ -7,7 +7,7 @@ import Raft
 @testable import Member
 
 extension MigrationImage {
-    /// Pages that a member made; each member's are others.
+    /// The pages that a member migrated, which differ for each member.
     static func sample(_ maker: UInt64, ballot: UInt64 = 0) -> MigrationImage {
         let text = String(maker &* 1_000_003 &+ ballot, radix: 16)
         return MigrationImage(

@@ -122,7 +122,7 @@ extension RecordedOutput {
         }
     }
 
-    /// Whether reads under a ticket may go on.
+    /// Whether reads under a ticket may continue.
     func isReadable(_ ticket: CallTicket) -> Bool {
         messages.contains { _, message in
             if case .readable(ticket) = message { true } else { false }
@@ -156,7 +156,7 @@ extension RecordedOutput {
         }
     }
 
-    /// Reads that may go on.
+    /// Reads that may continue.
     var readable: [CallTicket] {
         messages.compactMap { if case .readable(let ticket) = $0.message { ticket } else { nil } }
     }

@@ -12,7 +12,7 @@ import TestSupport
 @testable import Services
 @testable import Storage
 
-/// The time of a test, which has turns, saves and checkpoints come itself.
+/// The clock of a test, which drives turns, saves and checkpoints itself.
 private final class RigHost: MemberHost {
     private(set) var now: Tick
     private let turnMilliseconds: UInt64
@@ -29,7 +29,7 @@ private final class RigHost: MemberHost {
     func resumeCheckpoints() {}
 }
 
-/// What the work of checkpoints failed on.
+/// The error of a failed checkpoint.
 private final class CheckpointReports {
     private var failure: StorageError?
 
@@ -54,7 +54,7 @@ final class ReplicaRig {
     let output: RecordedOutput
     let status = SharedStatus()
     private let inbox: ReplicaInbox
-    /// Whose lock keeps others out of the directory.
+    /// Holds the lock on the data directory.
     private let owned: DataDirectory
     private(set) var now: UInt64
     private var waiting: [ReplicaRequest] = []
@@ -196,7 +196,7 @@ final class ReplicaRig {
         }
     }
 
-    /// Turns and saves until nothing moves any more; time stands still.
+    /// Turns and saves until idle; time stands still.
     func settle(after milliseconds: UInt64 = 0) {
         turn(after: milliseconds)
         while save() { turn() }
@@ -281,7 +281,7 @@ final class ReplicaRig {
             pages: store.pages)
     }
 
-    /// What SQLite thinks of the published database.
+    /// The result of SQLite's check of the published database.
     func integrity() throws(StorageError) -> String {
         try read { (reader, _) throws(StorageError) in
             let statement = reader.connection.statement("PRAGMA integrity_check")

@@ -9,7 +9,7 @@ import Testing
 @testable import Member
 @testable import Services
 
-/// The front end of one loop, beside a member that serves.
+/// The request router of one loop, beside a member that serves.
 final class RouterRig {
     let rig: ReplicaRig
     let loop = FakeLoop()
