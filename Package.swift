@@ -273,11 +273,13 @@ package.targets += [
 
     tests(of: "Backup", using: ["MemberTestSupport"]),
     tests(of: "Bolt", using: ["MemberTestSupport"]),
+    tests(of: "Calls"),
     tests(of: "Commands"),
     tests(of: "Diagnostics"),
     tests(of: "Etcd", using: ["EtcdTestSupport"]),
     tests(of: "Formatting"),
     tests(of: "Lab"),
+    tests(of: "Machine"),
     tests(of: "Member", using: ["MemberTestSupport", "Settings", "Transport"]),
     tests(of: "Offline", using: ["MemberTestSupport"]),
     tests(of: "Query", using: ["MemberTestSupport"]),

@@ -1,10 +1,9 @@
-// MemoryBudgetTests.swift: the order of the limits that follow from a memory limit, and the order of sacrifice.
+// MemoryBudgetTests.swift: the order of the limits that follow from a memory limit.
 // Belongs here: the numbers alone. Never here: members that keep to them (ClusterMemoryTests.swift).
 // Source: Memory.md.
 
 import Testing
 
-@testable import Calls
 @testable import Member
 @testable import Storage
 
@@ -62,28 +61,5 @@ import Testing
         #expect(budget.overflowBytes(databaseBytes: 1 << 30, leases: 0) > 0)
         #expect(MemoryBudget.limitBytes(forDatabaseBytes: 3 << 29) <= budget.limitBytes)
         #expect(MemoryBudget.limitBytes(forDatabaseBytes: 2 << 30) > budget.limitBytes)
-    }
-
-    @Test(
-        "slow clients go first, then large messages, and small requests last",
-        arguments: [(59, 0), (61, 1), (81, 2), (91, 3), (96, 4), (101, 5)])
-    func sacrifice(percent: Int, steps: Int) {
-        let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
-        account.charge(percent << 20)
-        let sacrificed = [
-            account.isUnderPressure, !account.admits(request: 100_000, isLightlyLoaded: true),
-            !account.admits(response: 2000), !account.admits(result: 2000),
-            !account.admits(request: 2000, isLightlyLoaded: true),
-        ]
-        #expect(sacrificed == (0..<5).map { $0 < steps })
-    }
-
-    @Test("a resident size near the limit holds large messages back, but never all of them")
-    func backstop() {
-        let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
-        account.shared.update(freeBytes: -1 << 20)
-        #expect(account.admitsLarge(20 << 20) && !account.admitsLarge(30 << 20))
-        account.shared.update(freeBytes: 1 << 30)
-        #expect(account.admitsLarge(79 << 20))
     }
 }

@@ -1,0 +1,32 @@
+// MemoryAccountTests.swift: the order in which load is shed as client memory fills up.
+// Belongs here: the admission thresholds. Never here: the size of the clients' share (MemoryBudgetTests.swift).
+// Source: Memory.md.
+
+import Testing
+
+@testable import Calls
+
+@Suite struct MemoryAccountTests {
+    @Test(
+        "slow clients go first, then large messages, and small requests last",
+        arguments: [(59, 0), (61, 1), (81, 2), (91, 3), (96, 4), (101, 5)])
+    func sacrifice(percent: Int, steps: Int) {
+        let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
+        account.charge(percent << 20)
+        let sacrificed = [
+            account.isUnderPressure, !account.admits(request: 100_000, isLightlyLoaded: true),
+            !account.admits(response: 2000), !account.admits(result: 2000),
+            !account.admits(request: 2000, isLightlyLoaded: true),
+        ]
+        #expect(sacrificed == (0..<5).map { $0 < steps })
+    }
+
+    @Test("a resident size near the limit holds large messages back, but never all of them")
+    func backstop() {
+        let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
+        account.shared.update(freeBytes: -1 << 20)
+        #expect(account.admitsLarge(20 << 20) && !account.admitsLarge(30 << 20))
+        account.shared.update(freeBytes: 1 << 30)
+        #expect(account.admitsLarge(79 << 20))
+    }
+}
