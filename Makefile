@@ -192,8 +192,8 @@ unit-build: setup
 unit-run:
 	@Tools/unit.sh $(firstword $(UNIT))
 
-# Every test runs once. Those that assert a wall-clock limit run separately and serially, because a process that shares two
-# cores with seven other tests can miss any limit.
+# Every test runs once. Those that assert a wall-clock limit run separately and serially, because a process that shares
+# two cores with seven other tests can miss any limit.
 conformance: conformance-ready
 	@$(MAKE) --no-print-directory --keep-going -j1 conformance-parallel conformance-timed
 
