@@ -74,8 +74,11 @@ extension ServerNode {
                 "cannot read old Raft log entries; lagging members will receive a snapshot",
                 metadata: ["error": "\(error)"])
         case .stopped(let error):
-            logger.critical(
-                "unrecoverable storage error: stopping", metadata: ["error": "\(error)"])
+            let cause =
+                if case .logDivergence = error { "log divergence" } else {
+                    "unrecoverable storage error"
+                }
+            logger.critical("\(cause): stopping", metadata: ["error": "\(error)"])
         case .compacted(let revision):
             logger.info("finished compaction", metadata: ["compact-revision": "\(revision)"])
         case .diskFull(true): logger.error("no space on the disk: writes are refused")

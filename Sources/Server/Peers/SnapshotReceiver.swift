@@ -87,9 +87,12 @@ final class SnapshotReceiver: @unchecked Sendable {
                 outcome = try run(urls: urls, reaching: index, over: network)
             } catch {
                 failure = error
-                logger.warning(
-                    "failed to fetch a snapshot; will retry",
-                    metadata: ["member": "\(memberText)", "error": "\(error)"])
+                let message: Logger.Message =
+                    switch error {
+                    case .logDivergence: "refused a snapshot of another history"
+                    default: "failed to fetch a snapshot; will retry"
+                    }
+                logger.warning(message, metadata: ["member": "\(memberText)", "error": "\(error)"])
             }
             close()
             counts.ended(
