@@ -13,9 +13,14 @@ final class LogSaver: ReplicaPart {
     private(set) var saves = PendingSaves() {
         didSet { status.oldestSave = saves.oldestRequestedAt }
     }
+    /// The newest commit index that was passed to the log.
+    private var savedCommit: LogIndex { didSet { commitDeadline = nil } }
+    /// When a newer commit index is saved, unless an entry carries it first.
+    private var commitDeadline: Tick?
 
     init(_ context: ReplicaContext) {
         self.context = context
+        savedCommit = context.node.commit
         saves.bytesMax = context.settings.memory.inFlightBytes
     }
 
@@ -39,6 +44,16 @@ final class LogSaver: ReplicaPart {
 
     func startOverdueSaves() {
         if let end = saves.delayedUntil, end <= now { startDelayedSaves() }
+    }
+
+    /// Persists the commit index once the log is idle, so that another history cannot replace the last entries
+    /// unnoticed after a crash (Replication.md, "Conflicting histories").
+    func saveCommitIfIdle() throws(StorageError) {
+        guard savedCommit < node.commit, !leadsAlone else { return }
+        let deadline =
+            commitDeadline ?? now.advanced(milliseconds: ReplicaLimits.idleCommitMilliseconds)
+        commitDeadline = deadline
+        if deadline <= now, !DiskSpaceMonitor.isLow(log.space) { try saveCommit() }
     }
 
     func compensateForStall(from began: Tick, to end: Tick) {
@@ -66,6 +81,7 @@ final class LogSaver: ReplicaPart {
             term: node.term.rawValue, vote: node.vote?.rawValue ?? 0, commit: node.commit.rawValue)
         do throws(StorageError) {
             _ = try log.append([], hardState: state)
+            savedCommit = node.commit
         } catch .queueFull {
             // The log's write queue is full, so the commit index has to wait for the next entry after all.
         }
@@ -87,6 +103,7 @@ final class LogSaver: ReplicaPart {
             ticket = try log.append(entries, hardState: hardState, isDelayed: isDelayed)
         }
         guard let ticket else { preconditionFailure("a save without anything to save") }
+        if let state = effects.save { savedCommit = state.commit }
         let end = saves.delayedUntil ?? now.advanced(milliseconds: settings.delayedSaveMilliseconds)
         saves.delayedUntil = isDelayed ? end : nil
         #if SIMULATION

@@ -224,6 +224,7 @@ package final class Replica: ReplicaPart {
         guarded { () throws(StorageError) in
             sender.releaseOverdue()
             saver.startOverdueSaves()
+            try saver.saveCommitIfIdle()
             try raft.runTicks(perform)
             try loadDeferredEntries()
             if try resources.checkDiskSpace(leadingSince: leadership?.since) {

@@ -187,6 +187,8 @@ package enum ReplicaLimits {
     static let failedWorkPauseMilliseconds: UInt64 = 200
     /// The time between a member's history stamps; a stamp in every batch would add a page to each log entry.
     static let historyStampMilliseconds: UInt64 = 1000
+    /// How long a commit index waits for an entry whose fsync it can share, such as the stamp after a series of writes.
+    static let idleCommitMilliseconds = historyStampMilliseconds * 3 / 2
     /// A failed step of compaction is halved, down to this size, which fits into any entry.
     static let revisionsPerReducedStepMin = 100
     /// The changes that a lease expiry may make per revision, if its batch cannot be split over several log entries.
