@@ -49,12 +49,13 @@ final class Drill {
         if !holds { throw Broken(rule: rule) }
     }
 
-    /// Whether a machine acknowledges a write within some attempts.
-    func writes(_ node: SimulatedNode, attempts: Int = 30) -> Bool {
+    /// Whether a machine acknowledges a write, by default a put, within some attempts.
+    func writes(_ node: SimulatedNode, _ request: Request? = nil, attempts: Int = 30) -> Bool {
         for _ in 0..<attempts {
             var hasResponse: Bool?
             let put = Put(Array("key".utf8), Array("\(world.now.microseconds)".utf8))
-            world.clients.run(ClientGroup.prober, node.machine, .put(put), timeout: .seconds(1)) {
+            let request = request ?? .put(put)
+            world.clients.run(ClientGroup.prober, node.machine, request, timeout: .seconds(1)) {
                 if case .answered = $0 { hasResponse = true } else { hasResponse = false }
             }
             _ = reaches { hasResponse != nil }

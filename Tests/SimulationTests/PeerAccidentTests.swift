@@ -133,14 +133,16 @@ extension Drill {
         for node in world.nodes { world.end(node, .killed) }
         let (firstImage, secondImage) = (try image(of: first), try image(of: second))
         for node in world.nodes { world.start(node) }
-        for _ in 0..<5 { try prepare("the first history", writes(newer)) }
-        pass(.seconds(1))
+        // A lease has no revision, so only the stamps show that a snapshot lacks it.
+        let write: Request? = dropsLog ? .leaseGrant(id: 0, ttl: 100_000) : nil
+        for _ in 0..<5 { try prepare("the first history", writes(newer, write)) }
+        pass(.seconds(4))
         let last = try #require(newer.process).replica.node.last.index
         world.end(newer, .killed)
         try restore(firstImage, on: first)
         try restore(secondImage, on: second)
         for node in [first, second] { world.start(node) }
-        for _ in 0..<20 { try prepare("the second history", writes(first)) }
+        for _ in 0..<20 { try prepare("the second history", writes(first, write)) }
         if dropsLog { try dropLog(through: last.next, on: [first, second]) }
         world.start(newer)
         // If the newer member has the higher term, it may be elected, and then the others stop.

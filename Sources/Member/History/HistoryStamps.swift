@@ -44,6 +44,11 @@ struct HistoryStamps: Equatable {
 
     subscript(member: MemberID) -> Stamp? { stamps.first { $0.member == member } }
 
+    /// The members whose stamps last advanced in another batch than that of `member`.
+    func members(outOfStepWith member: MemberID) -> [MemberID] {
+        members.filter { self[$0]?.nonce != self[member]?.nonce }
+    }
+
     mutating func advance(_ advancing: [MemberID], nonce: UInt64) {
         stamps = members.compactMap { member in
             guard advancing.contains(member) else { return self[member] }

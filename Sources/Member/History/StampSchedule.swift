@@ -8,14 +8,13 @@ internal import Storage
 
 /// Tracks which members' stamps are older than the last change on the tip.
 ///
-/// It belongs to one writer connection, so it is discarded together with a failed batch. A new schedule assumes that
-/// all stamps are outdated.
+/// It belongs to one writer connection, so it is discarded together with a failed batch.
 final class StampSchedule: ReplicaPart {
     private struct LastStamp {
         /// The member must acknowledge this index before its stamp advances again.
         var index: LogIndex
         var nextAt: Tick
-        /// The value of `changedBatches` that the stamp covers.
+        /// The value of `changedBatches` that the stamp covers; nil if the stamp was outdated from the start.
         var changedBatches: Int?
     }
 
@@ -29,12 +28,16 @@ final class StampSchedule: ReplicaPart {
     /// When the tip will have been unchanged for one interval.
     private var idleAt: Tick
 
-    init(_ context: ReplicaContext, connection: Connection) {
+    init(_ context: ReplicaContext, connection: Connection) throws(StorageError) {
         self.context = context
         self.connection = connection
-        initial = LastStamp(index: context.node.last.index, nextAt: context.now)
+        initial = LastStamp(index: context.node.last.index, nextAt: context.now, changedBatches: 0)
         changeCounter = connection.changeCounter
         idleAt = context.now.advanced(milliseconds: ReplicaLimits.historyStampMilliseconds)
+        // An election alone must not change the store, because the archive would take that for a write.
+        for member in try HistoryStamps(storedOn: connection).members(outOfStepWith: node.id) {
+            lastStamps[member] = LastStamp(index: initial.index, nextAt: now)
+        }
     }
 
     /// Whether a stamp is due although no write has come to carry it; the leader's ticks poll this.

@@ -33,6 +33,7 @@ extension Replica {
         if try !writer.hasCurrentSchema(connection) {
             try proposeSchema(writer.createOrUpgradeSchema(connection))
         }
+        let stamps = try StampSchedule(context, connection: connection)
         let executor = try Executor(
             connection: connection, identity: settings.identity, settings: settings.executor,
             leaseIDs: LeaseIDGenerator(seed: settings.seed &+ node.term.rawValue), now: now,
@@ -48,9 +49,7 @@ extension Replica {
             resources.diskSpace.isAnyNearlyFull(of: $0)
         }
         executor.leases.use(status.sharedLeases)
-        leadership?.tip = Tip(
-            connection: connection, executor: executor,
-            stamps: StampSchedule(context, connection: connection))
+        leadership?.tip = Tip(connection: connection, executor: executor, stamps: stamps)
         status.alarmKinds = executor.alarmRegistry.kinds
         // A full disk raised the alarm earlier; check again, because there may be space now.
         if try executor.alarmRegistry.isRaisedByDisk() {

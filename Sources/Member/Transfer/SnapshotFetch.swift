@@ -104,10 +104,10 @@ package final class SnapshotFetch {
         #endif
         let store = LoopStore(pages: pages) { _ in }
         guard try store.incarnation() != 0 else { return try staging.finish() }
-        let own = try intactStamps(in: store)
+        let mark = try intactMark(in: store)
         do throws(StorageError) {
             return try staging.finish(continuing: pages) { (snapshot) throws(StorageError) in
-                try own?.isContradicted(by: HistoryStamps(storedOn: snapshot)) ?? false
+                try mark?.isContradicted(by: snapshot) ?? false
             }
         } catch {
             if case .logDivergence = error { notify(.logFailed(error)) }
@@ -115,11 +115,11 @@ package final class SnapshotFetch {
         }
     }
 
-    /// Nil if their pages are corrupt, because the snapshot may be the repair of those very pages.
-    private func intactStamps(in store: LoopStore) throws(StorageError) -> HistoryStamps? {
+    /// Nil if its pages are corrupt, because the snapshot may be the repair of those very pages.
+    private func intactMark(in store: LoopStore) throws(StorageError) -> HistoryMark? {
         do throws(StorageError) {
             return try store.read { (reader, _) throws(StorageError) in
-                try HistoryStamps(storedOn: reader.connection)
+                try HistoryMark(on: reader.connection)
             }
         } catch {
             guard Corruption(error) != nil else { throw error }

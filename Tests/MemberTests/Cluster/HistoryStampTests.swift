@@ -78,8 +78,63 @@ import Testing
         cluster.kill(leader)
         let next = try #require(cluster.awaitLeader(not: leader))
         cluster.run(milliseconds: 3000)
+        _ = cluster.ask(next, .put("key", "value"))
+        cluster.run(milliseconds: 3000)
         #expect(try count(of: leader, on: next) == absent)
         #expect(try count(of: follower, on: next) == present + 1)
+    }
+
+    private func crashAll() throws {
+        for place in 0..<3 { cluster.kill(place) }
+        for place in 0..<3 { try cluster.start(place, initialMembers: 3) }
+    }
+
+    @Test("stamps: a restart and an election leave the store unchanged")
+    func election() throws {
+        let before = try stamps(on: leader)
+        try crashAll()
+        _ = try #require(cluster.awaitLeader())
+        cluster.run(milliseconds: 3000)
+        #expect(try stamps(on: leader) == before)
+    }
+
+    @Test("stamps: a member that catches up under a new leader gets one without a write")
+    func catchUpAfterElection() throws {
+        cluster.isolate(follower)
+        write(seconds: 2)
+        let before = try count(of: follower)
+        try crashAll()
+        cluster.isolate(follower, false)
+        _ = try #require(cluster.awaitLeader())
+        cluster.run(milliseconds: 3000)
+        #expect(try count(of: follower, on: follower) == before + 1)
+    }
+
+    @Test("stamps: after a crash, an idle member knows that its last one is committed")
+    func durableCommit() throws {
+        let before = try count(of: follower)
+        _ = cluster.ask(leader, .put("key", "value"))
+        cluster.run(milliseconds: 2000)
+        try crashAll()
+        for place in 0..<3 { #expect(try count(of: follower, on: place) == before + 1) }
+    }
+
+    @Test("stamps: without them, a revision that was created at another time is another history")
+    func revisionTimes() throws {
+        let rigs = try [1_800_000_000_000, 1_800_000_060_000].map { (wall: Int64) in
+            try ReplicaRig.started { $0.readClocks = { ClockReading(wall: wall, monotonic: 0) } }
+        }
+        for rig in rigs { _ = rig.ask(.put("key", "value")) }
+        let mark = try rigs[0].read { (reader, _) throws(StorageError) in
+            try HistoryMark(on: reader.connection)
+        }
+        let verdicts = try rigs.map { rig in
+            _ = rig.ask(.put("key", "later"))
+            return try rig.read { (reader, _) throws(StorageError) in
+                try mark.isContradicted(by: reader.connection)
+            }
+        }
+        #expect(verdicts == [false, true])
     }
 
     @Test("stamps: a lower count, or the same count with another nonce, is another history")
