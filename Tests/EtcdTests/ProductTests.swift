@@ -8,10 +8,10 @@ import Testing
 
 @Suite struct ProductTests {
     // During an upgrade, the version must show which members run the new release.
-    @Test("version: the minor version keeps up with the peer protocol")
+    @Test("version: the minor version stays ahead of the peer protocol")
     func version() throws {
         let numbers = Product.version.split(separator: ".").compactMap { UInt16($0) }
         try #require(numbers.count == 3)
-        #expect(numbers[1] >= PeerHello.versions.upperBound)
+        #expect(numbers[1] > PeerHello.versions.upperBound)
     }
 }
