@@ -33,9 +33,9 @@ final class ReplicaContext {
 
 /// A type that owns one piece of the replica's state.
 ///
-/// A part changes only its own state and calls only the parts that its initializer takes. It has no reference to the
-/// `Replica` or the `RaftDriver`, so it cannot step Raft. It returns whatever must happen next, such as the requests
-/// to queue again.
+/// A part changes only its own state and calls only the parts that its initializer takes. No part has a reference to
+/// the `Replica`, or to the `RaftDriver`, which alone can step Raft. A part returns whatever must happen next, such as
+/// the requests to queue again.
 ///
 /// During slow work, the page store and the executor call the replica to send heartbeats. Those callbacks read `node`
 /// and `Replica.pipeline`, so neither may be in the middle of a mutation when a part uses the store.
@@ -62,7 +62,9 @@ extension ReplicaPart {
     var leadsAlone: Bool { status.leadsAsSoleVoter && node.membership.learners.isEmpty }
 }
 
-/// Advances the Raft node and the time; only the `Replica` has it, and must perform the effects of each step.
+/// The one part that advances the Raft node and the time.
+///
+/// Only the `Replica` has it, and must perform the effects of each step.
 final class RaftDriver: ReplicaPart {
     let context: ReplicaContext
     private var ticks: RaftTicker
