@@ -36,7 +36,8 @@ INCREMENTAL := --scratch-path .build-dev --disable-index-store $(addprefix -Xswi
 # Tools and Python environments of the conformance tests; they are kept between runs.
 export MARTLET_TOOLS ?= $(CURDIR)/.venv
 PYTHON = $(MARTLET_TOOLS)/venv/bin/python
-PYTEST = ./as_root.sh $(PYTHON) -m pytest
+# Many container images disable the bytecode cache; every worker would then compile all tests again.
+PYTEST = PYTHONDONTWRITEBYTECODE= ./as_root.sh $(PYTHON) -m pytest
 # The conformance tests that belong to `make test`.
 GATE := not slow and not soak
 UNIT := .build-unit/debug/martletPackageTests.xctest --testing-library swift-testing
