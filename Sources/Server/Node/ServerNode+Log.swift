@@ -74,11 +74,12 @@ extension ServerNode {
                 "cannot read old Raft log entries; lagging members will receive a snapshot",
                 metadata: ["error": "\(error)"])
         case .stopped(let error):
-            let cause =
-                if case .logDivergence = error { "log divergence" } else {
-                    "unrecoverable storage error"
+            let message: Logger.Message =
+                switch error {
+                case .logDivergence: "log divergence: stopping"
+                default: "unrecoverable storage error: stopping"
                 }
-            logger.critical("\(cause): stopping", metadata: ["error": "\(error)"])
+            logger.critical(message, metadata: ["error": "\(error)"])
         case .compacted(let revision):
             logger.info("finished compaction", metadata: ["compact-revision": "\(revision)"])
         case .diskFull(true): logger.error("no space on the disk: writes are refused")
