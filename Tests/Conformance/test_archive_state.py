@@ -94,6 +94,7 @@ def test_every_member_reports_the_lag_while_one_without_the_flags_leads(tmp_path
         refused("backup", "check", f"--endpoints={other.endpoint}",
                 saying=f"{bare.name} lacks --martlet-backup-continuous")
         revision = put_archived(cluster.client(writer), tmp_path, b"/a")
+        time.sleep(2)  # A history stamp can follow a second later, and only this leader can archive it.
         wait_until(lambda: all(metric(member, "revision") == revision and metric(member, "lag_seconds") < 1
                                for member in cluster.members), "all members know the archive's revision")
         cluster.hand_over(bare)

@@ -111,9 +111,16 @@ def test_a_copy_of_the_running_wal_is_no_new_wal_directory(hosts):
     host.set("ETCD_WAL_DIR", first)
     host.start()
     assert hosts.can_stop(host, "--wait=40s").returncode == 0
-    shutil.copytree(first, second)
     host.set("ETCD_WAL_DIR", second)
-    assert "a copy that lacks the latest writes" in hosts.can_stop(host).stdout
+
+    def is_refused_while_equal():
+        """A member writes to its WAL for some seconds after a change; a copy that differs gets another message."""
+        shutil.copytree(first, second, dirs_exist_ok=True)
+        verdict = hosts.can_stop(host).stdout
+        assert verdict.startswith("no:"), verdict
+        return "a copy that lacks the latest writes" in verdict
+
+    wait_until(is_refused_while_equal, "the refusal of an equal copy")
     wait_until(lambda: hosts.accepts_write(host), "a write that the copy lacks")
     with hosts.client(host) as client:
         client.get(b"probe")
