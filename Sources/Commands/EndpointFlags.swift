@@ -159,7 +159,14 @@ struct EndpointFlags {
     }
 
     private static func promptForPassword(of name: String) -> String {
-        guard isatty(STDIN_FILENO) == 1, !ShellCommand.isDqlite else { return "" }
+        guard !ShellCommand.isDqlite else { return "" }
+        // A pipe is not read, because it may carry the command's input.
+        guard isatty(STDIN_FILENO) == 1 else {
+            Console.warn(
+                "martlet: there is no terminal to ask for a password: set ETCDCTL_PASSWORD or --password"
+            )
+            return ""
+        }
         var original = termios()
         tcgetattr(STDIN_FILENO, &original)
         // Ctrl-C ends the line instead of killing the process, which would leave the terminal's echo off.

@@ -169,13 +169,16 @@ def test_refusals(server):
     refused("shell", f"--endpoints={server.endpoint}", ".remove 10.0.0.9:1", saying='no node has address "10.0.0.9:1"')
 
 
-def test_only_root_asks_once_there_are_users():
+def test_only_root_asks_once_there_are_users(monkeypatch):
     with guarded() as (guard, server):
         guard.make("user")
         asked = ["shell", f"--endpoints={server.endpoint}", "SELECT 1 AS a"]
         refused(*asked, saying="user name is empty")
+        refused(*asked, "--user=root", saying="no terminal to ask for a password: set ETCDCTL_PASSWORD")
         refused(*asked, "--user=user:user-secret", saying="permission denied")
         assert martlet(*asked, f"--user=root:{ROOT_PASSWORD}").stdout == "a\t\n1\t\n"
+        monkeypatch.setenv("ETCDCTL_PASSWORD", ROOT_PASSWORD)
+        assert martlet(*asked, "--user=root").stdout == "a\t\n1\t\n"
 
 
 def test_top(server):
