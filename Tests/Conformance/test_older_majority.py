@@ -138,6 +138,17 @@ def test_entries_of_a_higher_term_do_not_replace_it(reverted: Cluster, tmp_path:
     check_stops_and_keeps(reverted.members[2].start(wait=False), tmp_path)
 
 
+def step_clocks(cluster: Cluster, members: list[Member], folder: Path) -> None:
+    """Sets their clocks ahead, as on VMs that resume. The next revisions then get no time."""
+    library, source = folder / "wrong_clock.so", Path(__file__).with_name("wrong_clock.c")
+    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library, source], check=True)
+    for member in members:
+        member.stop()
+        member.environment = {"LD_PRELOAD": str(library), "WRONG_CLOCK": str(folder / "shift")}
+    start_all(cluster, members)
+    (folder / "shift").write_text("600")
+
+
 def start_behind_the_log(cluster: Cluster) -> Member:
     """Starts the third member once the others can send it only a snapshot."""
     *older, newer = cluster.members
@@ -155,7 +166,10 @@ def start_behind_the_log(cluster: Cluster) -> Member:
     return newer
 
 
-def test_a_snapshot_does_not_replace_it(reverted: Cluster, tmp_path: Path) -> None:
+@pytest.mark.parametrize("clocks", ["steady", "stepped"])
+def test_a_snapshot_does_not_replace_it(reverted: Cluster, tmp_path: Path, clocks: str) -> None:
+    if clocks == "stepped":
+        step_clocks(reverted, reverted.members[:2], tmp_path)
     write_others(reverted, 2 * len(LOST))
     check_stops_and_keeps(start_behind_the_log(reverted), tmp_path)
 
