@@ -22,13 +22,13 @@ final class SnapshotTransfer {
     private var isSending = false
 
     init(
-        from source: MemberProcess, to target: MemberProcess, corruption: Corruption?,
+        from source: MemberProcess, to target: MemberProcess, condition: FetchPlan.LocalCondition,
         reaching index: UInt64
     ) {
         self.source = source
         self.target = target
         fetch = SnapshotFetch(
-            corruption, of: target.store.pages, target.store.log, disk: target.node.disk,
+            condition, of: target.store.pages, target.store.log, disk: target.node.disk,
             directory: MemberProcess.directoryPath, notify: target.add)
         fetch.indexMin = index
     }
@@ -176,21 +176,21 @@ extension MemberProcess {
             return true
         }
         let delay = world.network.latency(from: node.machine, to: source.node.machine)
-        let suspected = fetchPlan.untrustedPages(corruption)
+        let condition = fetchPlan.condition(given: corruption)
         after(microseconds: delay) {
-            $0.receiveSnapshot(from: source, corruption: suspected, reaching: index)
+            $0.receiveSnapshot(from: source, condition: condition, reaching: index)
         }
         return true
     }
 
     private func receiveSnapshot(
-        from source: MemberProcess, corruption: Corruption?, reaching index: UInt64
+        from source: MemberProcess, condition: FetchPlan.LocalCondition, reaching index: UInt64
     ) {
-        guard corruption == nil || store.pages.holdCheckpoints() else {
+        guard condition.corruption == nil || store.pages.holdCheckpoints() else {
             return after(microseconds: .milliseconds(10)) {
-                $0.receiveSnapshot(from: source, corruption: corruption, reaching: index)
+                $0.receiveSnapshot(from: source, condition: condition, reaching: index)
             }
         }
-        SnapshotTransfer(from: source, to: self, corruption: corruption, reaching: index).begin()
+        SnapshotTransfer(from: source, to: self, condition: condition, reaching: index).begin()
     }
 }

@@ -1,42 +1,48 @@
 // HistoryMark.swift: facts about a member's state that every later state of the same history confirms.
-// Belongs here: reading and comparing them. Never here: comparing pages (PageStore+Ancestry.swift).
+// Belongs here: which facts a failing disk may omit. Never here: comparing pages (PageStore+Ancestry.swift).
 // Source: Replication.md, "Conflicting histories".
 
-internal import Etcd
 internal import Storage
 
+/// A fact is nil if its pages are lost, because the later state may be the repair of those very pages.
 struct HistoryMark {
-    private let stamps: HistoryStamps
-    private let revision: Int64
-    private let newestTime: TimeSpan?
-    /// A standby that copies its source again starts another history, in a new epoch.
-    private let standbyEpoch: UInt64
-    /// Whether the keys are a copy of another cluster's.
-    private let isCopy: Bool
+    /// A state before this log index can neither confirm nor contradict the facts.
+    let index: UInt64
+    private let stamps: HistoryStamps?
+    private let revision: RevisionMark?
 
-    init(on connection: Connection) throws(StorageError) {
-        stamps = try HistoryStamps(storedOn: connection)
-        revision = try KeyReader(connection: connection).currentRevision()
-        newestTime = try RevisionTimes(connection: connection).span(atOrBefore: revision)
-        let standby = try StandbyRecord(storedOn: connection)
-        standbyEpoch = standby.epoch
-        isCopy = standby.access != .readWrite
+    /// Returns nil if the store has no writes of its own.
+    ///
+    /// A restored store has no incarnation until the first leader's batch. Until then it may differ from the leader's
+    /// only because another version of SQLite built it, and a snapshot replaces it.
+    /// - Parameter areReadErrorsPermanent: whether an unreadable page counts as lost; otherwise its error is thrown.
+    init?(of pages: PageStore, areReadErrorsPermanent: Bool) throws(StorageError) {
+        let store = LoopStore(pages: pages) { _ in }
+        func unlessLost<Fact>(_ read: (Connection) throws(StorageError) -> Fact)
+            throws(StorageError) -> Fact?
+        {
+            do throws(StorageError) {
+                return try store.read { (reader, _) throws(StorageError) in
+                    try read(reader.connection)
+                }
+            } catch {
+                if case .unreadablePage = error, !areReadErrorsPermanent { throw error }
+                guard Corruption(error) != nil else { throw error }
+                return nil
+            }
+        }
+        guard try pages.publishedState().pageCount > 0 else { return nil }
+        let hasIncarnation = try unlessLost { (connection) throws(StorageError) in
+            try MetaTable(connection: connection).value(.incarnation) != nil
+        }
+        if hasIncarnation == false { return nil }
+        stamps = try unlessLost(HistoryStamps.init(storedOn:))
+        revision = try unlessLost(RevisionMark.init(on:))
+        index = try pages.publishedState().index
     }
 
-    /// Whether a later state has other stamps, lacks this revision, or created it at another time.
     func isContradicted(by later: Connection) throws(StorageError) -> Bool {
-        let other = try HistoryMark(on: later)
-        if stamps.isContradicted(by: other.stamps) { return true }
-        // The revision is the evidence for writes that this member received without a stamp.
-        guard !isCopy, other.standbyEpoch == standbyEpoch else { return false }
-        guard other.revision >= revision else { return true }
-        let times = try RevisionTimes(connection: later)
-        // Times are trimmed oldest first, so without an earlier one this one may have been trimmed.
-        guard let newestTime, let span = try times.span(atOrBefore: newestTime.last) else {
-            return false
-        }
-        if span.last >= newestTime.last { return span.second != newestTime.second }
-        // A recorded time is dropped only after the clock has jumped back behind it.
-        return try times.jumps().allSatisfy { $0.to > newestTime.second }
+        if let stamps, try stamps.isContradicted(by: HistoryStamps(storedOn: later)) { return true }
+        return try revision?.isContradicted(by: later) ?? false
     }
 }

@@ -85,7 +85,7 @@ final class CorruptionMonitor: ReplicaPart {
         } catch {
             guard let more = Corruption(error) else { throw error }
             guard !isOnlyMember else { throw error.withRestoreAdvice }
-            if case .corrupt = error, hasOwnHistory {
+            if case .corrupt = error, try hasOwnHistory() {
                 throw .logDivergence(
                     index: entry.id.index.rawValue, member: node.leader?.rawValue ?? 0)
             }
@@ -96,14 +96,13 @@ final class CorruptionMonitor: ReplicaPart {
     }
 
     /// Whether the database has committed changes that replacing it could lose.
-    ///
-    /// A restored store has no incarnation until the first leader's batch. Until then it may differ from the leader's
-    /// only because another version of SQLite built it, and a snapshot replaces it.
-    private var hasOwnHistory: Bool {
+    private func hasOwnHistory() throws(StorageError) -> Bool {
         #if SIMULATION
             if PeerBug.otherHistoryOverwritten.isPlanted { return false }
         #endif
-        return status.incarnation != 0
+        if status.incarnation != 0 { return true }
+        // The incarnation is also unknown if its page could not be read at the start.
+        return try HistoryMark(of: pages, areReadErrorsPermanent: true) != nil
     }
 }
 

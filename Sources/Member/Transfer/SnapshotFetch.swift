@@ -23,7 +23,7 @@ package final class SnapshotFetch {
     private enum Phase {
         case idle
         case repairing(PageRepair)
-        case staging(SnapshotStaging)
+        case staging(SnapshotStaging, continuing: HistoryMark?)
     }
 
     private let pages: PageStore
@@ -33,6 +33,7 @@ package final class SnapshotFetch {
     private let notify: (ReplicaNotification) -> Void
     /// The parts of the local database that must not be reused.
     private var corruption: Corruption?
+    private let areReadErrorsPermanent: Bool
     /// The number of pages repaired from the peer's copies.
     package private(set) var repairedCount = 0
     private var phase = Phase.idle
@@ -43,11 +44,12 @@ package final class SnapshotFetch {
     ///   - directory: the store's directory.
     ///   - notify: reports repairs, fatal errors and outdated snapshots to the replica.
     package init(
-        _ corruption: Corruption?, of pages: PageStore, _ log: LogStore, disk: any Disk,
+        _ condition: FetchPlan.LocalCondition, of pages: PageStore, _ log: LogStore, disk: any Disk,
         directory: String,
         notify: @escaping (ReplicaNotification) -> Void
     ) {
-        (self.corruption, self.pages, self.log) = (corruption, pages, log)
+        (self.corruption, self.pages, self.log) = (condition.corruption, pages, log)
+        areReadErrorsPermanent = condition.areReadErrorsPermanent
         (self.disk, self.directory, self.notify) = (disk, directory, notify)
     }
 
@@ -71,9 +73,11 @@ package final class SnapshotFetch {
     }
 
     private func beginSnapshot() throws(StorageError) -> SnapshotFetchRequest {
+        // The mark is read first, so that a read error wastes no transfer.
+        let mark = try HistoryMark(of: pages, areReadErrorsPermanent: areReadErrorsPermanent)
         let staging = try SnapshotStaging.open(
             disk: disk, directory: directory, pages: pages, corruption: corruption)
-        phase = .staging(staging)
+        phase = .staging(staging, continuing: mark)
         return .state(staging.baseline)
     }
 
@@ -82,48 +86,42 @@ package final class SnapshotFetch {
         switch (phase, chunk) {
         case (.repairing(let repair), .copies(let bytes)): try repair.take(bytes)
         case (.repairing(let repair), .copiesEnd): return try finishRepair(repair)
-        case (.staging(let staging), .state(let state)):
+        case (.staging(let staging, let mark), .state(let state)):
             guard state.index >= indexMin else {
                 notify(.snapshotUseless)
                 throw .busy(what: "the snapshot ends before entry \(indexMin)")
             }
+            if let mark, state.index < mark.index {
+                throw .busy(what: "the snapshot lacks committed entry \(mark.index)")
+            }
             try staging.begin(state)
-        case (.staging(let staging), .pages(let bytes)): try staging.add(bytes)
-        case (.staging(let staging), .end): return .complete(try finishSnapshot(staging))
+        case (.staging(let staging, _), .pages(let bytes)): try staging.add(bytes)
+        case (.staging(let staging, let mark), .end):
+            return .complete(try finishSnapshot(staging, continuing: mark))
         default: return .unexpected
         }
         return .more
     }
 
     /// Completes a snapshot, unless installing it would erase committed writes, which stops the replica.
-    ///
-    /// A store without an incarnation has no such writes (`CorruptionMonitor.hasOwnHistory`).
-    private func finishSnapshot(_ staging: SnapshotStaging) throws(StorageError) -> StoreState {
+    private func finishSnapshot(_ staging: SnapshotStaging, continuing mark: HistoryMark?)
+        throws(StorageError) -> StoreState
+    {
         #if SIMULATION
             if PeerBug.otherHistoryOverwritten.isPlanted { return try staging.finish() }
         #endif
-        let store = LoopStore(pages: pages) { _ in }
-        guard try store.incarnation() != 0 else { return try staging.finish() }
-        let mark = try intactMark(in: store)
+        // Pages that were given up at the start may have become readable.
+        let latest = try HistoryMark(of: pages, areReadErrorsPermanent: true)
+        let marks = [mark, latest].compactMap { $0 }
+        guard !marks.isEmpty else { return try staging.finish() }
         do throws(StorageError) {
             return try staging.finish(continuing: pages) { (snapshot) throws(StorageError) in
-                try mark?.isContradicted(by: snapshot) ?? false
+                for mark in marks where try mark.isContradicted(by: snapshot) { return true }
+                return false
             }
         } catch {
             if case .logDivergence = error { notify(.logFailed(error)) }
             throw error
-        }
-    }
-
-    /// Nil if its pages are corrupt, because the snapshot may be the repair of those very pages.
-    private func intactMark(in store: LoopStore) throws(StorageError) -> HistoryMark? {
-        do throws(StorageError) {
-            return try store.read { (reader, _) throws(StorageError) in
-                try HistoryMark(on: reader.connection)
-            }
-        } catch {
-            guard Corruption(error) != nil else { throw error }
-            return nil
         }
     }
 
@@ -138,7 +136,7 @@ package final class SnapshotFetch {
 
     /// Saves the progress of an interrupted transfer, so that the next transfer can resume.
     package func suspend() throws(StorageError) {
-        if case .staging(let staging) = phase { try staging.save() }
+        if case .staging(let staging, _) = phase { try staging.save() }
     }
 }
 

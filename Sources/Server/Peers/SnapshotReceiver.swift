@@ -23,7 +23,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     private let member: MemberID
     private let pages: PageStore
     private let log: LogStore
-    private let corruption: Corruption?
+    private let condition: FetchPlan.LocalCondition
     private let disk: any Disk
     private let directory: String
     private let counts: TransferCounts
@@ -54,15 +54,15 @@ final class SnapshotReceiver: @unchecked Sendable {
     ///   - notify: reports changes in the state of the database file to the replica.
     ///   - ended: called when the transfer ends; `isComplete` means that a snapshot is ready to be installed.
     init(
-        member: MemberID, pages: PageStore, log: LogStore, corruption: Corruption?, disk: any Disk,
-        directory: String, counts: TransferCounts, logger: Logger,
+        member: MemberID, pages: PageStore, log: LogStore, condition: FetchPlan.LocalCondition,
+        disk: any Disk, directory: String, counts: TransferCounts, logger: Logger,
         notify: @escaping @Sendable (ReplicaNotification) -> Void,
         ended: @escaping @Sendable (_ isComplete: Bool, StorageError?) -> Void
     ) {
         self.member = member
         self.pages = pages
         self.log = log
-        self.corruption = corruption
+        self.condition = condition
         self.disk = disk
         self.directory = directory
         self.counts = counts
@@ -123,9 +123,9 @@ final class SnapshotReceiver: @unchecked Sendable {
     private func run(
         urls: [PeerURL], reaching index: LogIndex, over network: PeerNetwork
     ) throws(StorageError) -> Outcome {
-        guard corruption == nil || holdCheckpoints() else { return .interrupted }
+        guard condition.corruption == nil || holdCheckpoints() else { return .interrupted }
         let fetch = SnapshotFetch(
-            corruption, of: pages, log, disk: disk, directory: directory, notify: notify)
+            condition, of: pages, log, disk: disk, directory: directory, notify: notify)
         fetch.indexMin = index.rawValue
         defer { log(repairedBy: fetch) }
         try search(for: fetch)

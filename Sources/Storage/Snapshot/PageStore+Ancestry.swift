@@ -4,6 +4,15 @@
 // committed index is the same here, unless the two members have committed different entries.
 
 extension PageStore {
+    /// Returns the committed state as a new reader would see it; any thread.
+    ///
+    /// - Throws: `recovering` or `queueFull` if it cannot be pinned.
+    package func publishedState() throws(StorageError) -> StoreState {
+        let (slot, state) = try pinForCopy()
+        unpinCopy(slot)
+        return state
+    }
+
     /// Returns the committed index if a complete snapshot cannot have followed from the state at that index.
     ///
     /// The pages show nothing if the sender has since rewritten all those in which the two histories differed.

@@ -4,6 +4,7 @@
 
 import Raft
 import Storage
+import Synchronization
 import Testing
 
 @testable import Etcd
@@ -126,7 +127,7 @@ import Testing
         }
         for rig in rigs { _ = rig.ask(.put("key", "value")) }
         let mark = try rigs[0].read { (reader, _) throws(StorageError) in
-            try HistoryMark(on: reader.connection)
+            try RevisionMark(on: reader.connection)
         }
         let verdicts = try rigs.map { rig in
             _ = rig.ask(.put("key", "later"))
@@ -135,6 +136,27 @@ import Testing
             }
         }
         #expect(verdicts == [false, true])
+    }
+
+    @Test("stamps: without them, a revision whose time is missing is another history")
+    func missingRevisionTime() throws {
+        // After a step of the clock, the next revisions get no time.
+        let rigs = try [0, 600_000].map { (step: Int64) in
+            let clock = Mutex(ClockReading(wall: 1_800_000_000_000, monotonic: 0))
+            let rig = try ReplicaRig.started { $0.readClocks = { clock.withLock { $0 } } }
+            _ = rig.ask(.put("key", "common"))
+            clock.withLock { $0 = ClockReading(wall: $0.wall + 5000 + step, monotonic: 5000) }
+            _ = rig.ask(.put("key", "value"))
+            return rig
+        }
+        let mark = try rigs[0].read { (reader, _) throws(StorageError) in
+            try RevisionMark(on: reader.connection)
+        }
+        let (lastWithTime, isContradicted) = try rigs[1].read { (reader, _) throws(StorageError) in
+            let span = try RevisionTimes(connection: reader.connection).span(atOrBefore: .max)
+            return (span?.last, try mark.isContradicted(by: reader.connection))
+        }
+        #expect(lastWithTime == 2 && isContradicted)
     }
 
     @Test("stamps: a lower count, or the same count with another nonce, is another history")

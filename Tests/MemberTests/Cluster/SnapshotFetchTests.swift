@@ -1,0 +1,89 @@
+// SnapshotFetchTests.swift: whether a member with a failing disk accepts a snapshot of its own or another history.
+// Belongs here: unreadable and corrupt pages. Never here: reverted disks in a whole cluster (PeerAccidentTests.swift).
+// Source: Replication.md, "Conflicting histories".
+
+import Storage
+import Testing
+import TestSupport
+
+@testable import Etcd
+@testable import Member
+@testable import MemberTestSupport
+
+@Suite struct SnapshotFetchTests {
+    private enum Verdict { case accepted, refused, postponed, tooOld }
+
+    /// The disk of the member that fetches.
+    private let disk: FaultyDisk
+    /// Continues the history of that member.
+    private let successor: ReplicaRig
+    /// Has another lease, in a page that its later write does not change.
+    private let stranger: ReplicaRig
+
+    init() throws {
+        let rigs = try [1, 2].map { (lease: Int64) in
+            let rig = try ReplicaRig.started {
+                $0.readClocks = { ClockReading(wall: 1_800_000_000_000, monotonic: 0) }
+            }
+            _ = rig.ask(.leaseGrant(LeaseGrantRequest(ttl: 600, id: lease)))
+            _ = rig.ask(.put("key", "value"))
+            while try !rig.checkpointStep(pages: 100) { rig.settle() }
+            return rig
+        }
+        (successor, stranger, disk) = (rigs[0], rigs[1], rigs[0].disk.copy(.everything))
+        for rig in rigs { _ = rig.ask(.put("key", "later")) }
+    }
+
+    private func fetch(
+        from sender: ReplicaRig, losing table: String, isReadable: Bool, isPermanent: Bool = false
+    ) throws -> Verdict {
+        let page = try successor.read { (reader, _) throws(StorageError) in
+            try reader.connection.integer(
+                "SELECT rootpage FROM sqlite_master WHERE name = '\(table)'")
+        }
+        let (disk, offset) = (disk.copy(.everything), Int(try #require(page) - 1) * 4096)
+        if isReadable {
+            disk.flipBit("data/db", offset: offset + 9)
+        } else {
+            disk.spoil("data/db", offset..<offset + 4096)
+        }
+        let member = try ReplicaRig(disk: disk)
+        let fetch = SnapshotFetch(
+            .init(corruption: .everything, areReadErrorsPermanent: isPermanent),
+            of: member.store.pages, member.store.log, disk: disk, directory: ReplicaRig.directory
+        ) { _ in }
+        do {
+            let responder = try SnapshotResponder(to: try fetch.begin(), from: sender.store.pages)
+            while true {
+                let chunk = try #require(try responder.next(bytesMax: 1 << 20))
+                if case .complete = try fetch.take(chunk) { return .accepted }
+            }
+        } catch StorageError.logDivergence {
+            return .refused
+        } catch StorageError.unreadablePage {
+            return .postponed
+        } catch StorageError.busy(let reason) where reason.contains("lacks committed entry") {
+            return .tooOld
+        }
+    }
+
+    @Test("a snapshot that ends before the member's committed entries is no repair")
+    func olderSnapshot() throws {
+        #expect(try fetch(from: .started(), losing: "lease", isReadable: false) == .tooOld)
+    }
+
+    @Test("a read error postpones the comparison", arguments: ["meta", "log", "revision_time"])
+    func shortReadError(table: String) throws {
+        #expect(try fetch(from: stranger, losing: table, isReadable: false) == .postponed)
+    }
+
+    @Test(
+        "a lost page is replaced, but not from another history",
+        arguments: ["meta", "log", "revision_time"], [true, false])
+    func lostPage(table: String, isReadable: Bool) throws {
+        let verdicts = try [successor, stranger].map {
+            try fetch(from: $0, losing: table, isReadable: isReadable, isPermanent: !isReadable)
+        }
+        #expect(verdicts == [.accepted, .refused])
+    }
+}
