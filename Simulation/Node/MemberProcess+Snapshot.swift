@@ -22,14 +22,14 @@ final class SnapshotTransfer {
     private var isSending = false
 
     init(
-        from source: MemberProcess, to target: MemberProcess, condition: FetchPlan.LocalCondition,
+        from source: MemberProcess, to target: MemberProcess, corruption: Corruption?,
         reaching index: UInt64
     ) {
         self.source = source
         self.target = target
         fetch = SnapshotFetch(
-            condition, of: target.store.pages, target.store.log, disk: target.node.disk,
-            directory: MemberProcess.directoryPath, notify: target.add)
+            corruption, of: target.store.pages, target.store.log, disk: target.node.disk,
+            directory: MemberProcess.directoryPath, status: target.status, notify: target.add)
         fetch.indexMin = index
     }
 
@@ -52,7 +52,8 @@ final class SnapshotTransfer {
                 reads += 1
                 return reads <= Self.searchReadsMax
             }
-            send(try fetch.begin())
+            let step = try fetch.begin()
+            if case .request(let request) = step { send(request) } else { handle(step) }
         } catch {
             fail(error)
         }
@@ -112,7 +113,7 @@ final class SnapshotTransfer {
         case .request(let request):
             noteRepaired()
             send(request)
-        case .repaired:
+        case .repaired, .postponed:
             noteRepaired()
             end()
         case .complete(let state):
@@ -176,21 +177,21 @@ extension MemberProcess {
             return true
         }
         let delay = world.network.latency(from: node.machine, to: source.node.machine)
-        let condition = fetchPlan.condition(given: corruption)
+        let suspected = fetchPlan.untrustedPages(corruption)
         after(microseconds: delay) {
-            $0.receiveSnapshot(from: source, condition: condition, reaching: index)
+            $0.receiveSnapshot(from: source, corruption: suspected, reaching: index)
         }
         return true
     }
 
     private func receiveSnapshot(
-        from source: MemberProcess, condition: FetchPlan.LocalCondition, reaching index: UInt64
+        from source: MemberProcess, corruption: Corruption?, reaching index: UInt64
     ) {
-        guard condition.corruption == nil || store.pages.holdCheckpoints() else {
+        guard corruption == nil || store.pages.holdCheckpoints() else {
             return after(microseconds: .milliseconds(10)) {
-                $0.receiveSnapshot(from: source, condition: condition, reaching: index)
+                $0.receiveSnapshot(from: source, corruption: corruption, reaching: index)
             }
         }
-        SnapshotTransfer(from: source, to: self, condition: condition, reaching: index).begin()
+        SnapshotTransfer(from: source, to: self, corruption: corruption, reaching: index).begin()
     }
 }

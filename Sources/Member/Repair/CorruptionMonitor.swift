@@ -22,6 +22,7 @@ final class CorruptionMonitor: ReplicaPart {
         let isProven = if case .unreadablePage = error { false } else { true }
         guard repair.add(more, isProven: isProven, now: now) else { return }
         status.hasLocalCorruption = true
+        status.readErrors = repair.readErrors(at: now)
         output.report(.corrupt(error))
     }
 
@@ -29,6 +30,10 @@ final class CorruptionMonitor: ReplicaPart {
     func checkForCorruption() {
         for error in pages.takeFailures() {
             if let more = Corruption(error) { noteCorruption(more, because: error) }
+        }
+        // A stalled member without corruption is about to restart and replay its log, and no snapshot may precede that.
+        if !repair.isStalled || repair.corruption != nil {
+            status.readErrors = repair.readErrors(at: now)
         }
     }
 

@@ -32,6 +32,15 @@ package enum Corruption: Equatable, Sendable {
     }
 }
 
+/// Whether the disk fails to read pages of the database.
+package enum ReadErrors: UInt8, Sendable {
+    case absent
+    /// The pages may become readable again, as after an outage of a network volume.
+    case recent
+    /// The pages count as lost.
+    case permanent
+}
+
 struct Repair {
     private(set) var corruption: Corruption?
     /// Whether wrong bytes were seen; otherwise `corruption` has only pages that the disk failed to read.
@@ -41,15 +50,34 @@ struct Repair {
     /// The number of repairs begun since the replica started.
     private(set) var attempts = 0
     private var nextAttempt = Tick(milliseconds: 0)
+    /// The pages whose last read failed, each with the time of its first failure, oldest first.
+    private var unreadable: [(page: UInt32, since: Tick)] = []
+
+    private static let readOutageMillisecondsMax: UInt64 = 60_000
 
     /// Records corruption and makes a repair due immediately; returns false if it was already known.
     mutating func add(_ more: Corruption, isProven: Bool = true, now: Tick) -> Bool {
         let all = corruption?.merged(with: more) ?? more
-        guard all != corruption || isProven && !self.isProven else { return false }
+        let unreadableCount = unreadable.count
+        if case .pages(let pages) = more { noteReads(of: pages, haveFailed: !isProven, now: now) }
+        guard all != corruption || isProven && !self.isProven || unreadable.count > unreadableCount
+        else { return false }
         corruption = all
         if isProven { self.isProven = true }
         nextAttempt = now
         return true
+    }
+
+    private mutating func noteReads(of pages: [UInt32], haveFailed: Bool, now: Tick) {
+        guard haveFailed else { return unreadable.removeAll { pages.contains($0.page) } }
+        for page in pages where !unreadable.contains(where: { $0.page == page }) {
+            unreadable.append((page, now))
+        }
+    }
+
+    func readErrors(at now: Tick) -> ReadErrors {
+        guard let oldest = unreadable.first else { return .absent }
+        return now.since(oldest.since) < Self.readOutageMillisecondsMax ? .recent : .permanent
     }
 
     mutating func stall() { isStalled = true }
@@ -75,6 +103,7 @@ struct Repair {
     ///
     /// - Parameter remaining: further corrupt pages that were found and not repaired.
     mutating func markRepaired(_ pages: Set<UInt32>, remaining: [UInt32]) -> Bool {
+        unreadable.removeAll { pages.contains($0.page) }
         guard let corruption, case .pages(let all) = corruption.merged(with: .pages(remaining))
         else {
             return false

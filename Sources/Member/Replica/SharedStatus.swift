@@ -29,6 +29,7 @@ package final class SharedStatus: Sendable {
     private let atomicLearner = Atomic<Bool>(false)
     private let atomicLearnersServe = Atomic<Bool>(false)
     private let atomicLocalCorruption = Atomic<Bool>(false)
+    private let atomicReadErrors = Atomic<UInt8>(0)
     private let atomicDiskFull = Atomic<Bool>(false)
     private let atomicStalled = Atomic<Bool>(false)
     private let atomicStoreFailed = Atomic<Bool>(false)
@@ -177,6 +178,11 @@ package final class SharedStatus: Sendable {
     package var hasLocalCorruption: Bool {
         get { atomicLocalCorruption.load(ordering: .relaxed) }
         set { atomicLocalCorruption.store(newValue, ordering: .relaxed) }
+    }
+
+    package var readErrors: ReadErrors {
+        get { ReadErrors(rawValue: atomicReadErrors.load(ordering: .relaxed)) ?? .absent }
+        set { atomicReadErrors.store(newValue.rawValue, ordering: .relaxed) }
     }
 
     /// Whether this member's disk is too full for requests that grow the store.

@@ -16,6 +16,8 @@ package final class SnapshotFetch {
         case repaired
         /// A snapshot is ready to install.
         case complete(StoreState)
+        /// A snapshot cannot be compared with the local history yet, which ends the transfer.
+        case postponed(reason: String)
         /// The chunk violates the protocol, which ends the transfer.
         case unexpected
     }
@@ -28,12 +30,12 @@ package final class SnapshotFetch {
 
     private let pages: PageStore
     private let log: LogStore
+    private let status: SharedStatus
     private let disk: any Disk
     private let directory: String
     private let notify: (ReplicaNotification) -> Void
     /// The parts of the local database that must not be reused.
     private var corruption: Corruption?
-    private let areReadErrorsPermanent: Bool
     /// The number of pages repaired from the peer's copies.
     package private(set) var repairedCount = 0
     private var phase = Phase.idle
@@ -44,12 +46,11 @@ package final class SnapshotFetch {
     ///   - directory: the store's directory.
     ///   - notify: reports repairs, fatal errors and outdated snapshots to the replica.
     package init(
-        _ condition: FetchPlan.LocalCondition, of pages: PageStore, _ log: LogStore, disk: any Disk,
-        directory: String,
+        _ corruption: Corruption?, of pages: PageStore, _ log: LogStore, disk: any Disk,
+        directory: String, status: SharedStatus,
         notify: @escaping (ReplicaNotification) -> Void
     ) {
-        (self.corruption, self.pages, self.log) = (condition.corruption, pages, log)
-        areReadErrorsPermanent = condition.areReadErrorsPermanent
+        (self.corruption, self.pages, self.log, self.status) = (corruption, pages, log, status)
         (self.disk, self.directory, self.notify) = (disk, directory, notify)
     }
 
@@ -63,22 +64,29 @@ package final class SnapshotFetch {
         corruption = .pages(try pages.corruptPages(near: known, while: shouldContinue))
     }
 
-    /// Returns the first request to send.
-    package func begin() throws(StorageError) -> SnapshotFetchRequest {
+    /// Returns the first step, which is a request unless the transfer is postponed.
+    package func begin() throws(StorageError) -> Step {
         guard case .pages(let bad)? = corruption else { return try beginSnapshot() }
         let request = pages.request(for: bad)
         guard !request.isEmpty else { return try beginSnapshot() }
         phase = .repairing(PageRepair(request, of: pages))
-        return .pages(request)
+        return .request(.pages(request))
     }
 
-    private func beginSnapshot() throws(StorageError) -> SnapshotFetchRequest {
-        // The mark is read first, so that a read error wastes no transfer.
-        let mark = try HistoryMark(of: pages, areReadErrorsPermanent: areReadErrorsPermanent)
+    private func beginSnapshot() throws(StorageError) -> Step {
+        // An unreadable page may hide the evidence of another history, or keep its entries from being applied.
+        guard status.readErrors != .recent else {
+            return .postponed(reason: "unreadable database pages may become readable again")
+        }
+        let mark = try readMark()
         let staging = try SnapshotStaging.open(
             disk: disk, directory: directory, pages: pages, corruption: corruption)
         phase = .staging(staging, continuing: mark)
-        return .state(staging.baseline)
+        return .request(.state(staging.baseline))
+    }
+
+    private func readMark() throws(StorageError) -> HistoryMark? {
+        try HistoryMark(of: pages, areReadErrorsPermanent: status.readErrors == .permanent)
     }
 
     /// Handles the next chunk of the response.
@@ -92,7 +100,7 @@ package final class SnapshotFetch {
                 throw .busy(what: "the snapshot ends before entry \(indexMin)")
             }
             if let mark, state.index < mark.index {
-                throw .busy(what: "the snapshot lacks committed entry \(mark.index)")
+                return .postponed(reason: "the sender has not applied entry \(mark.index)")
             }
             try staging.begin(state)
         case (.staging(let staging, _), .pages(let bytes)): try staging.add(bytes)
@@ -111,8 +119,7 @@ package final class SnapshotFetch {
             if PeerBug.otherHistoryOverwritten.isPlanted { return try staging.finish() }
         #endif
         // Pages that were given up at the start may have become readable.
-        let latest = try HistoryMark(of: pages, areReadErrorsPermanent: true)
-        let marks = [mark, latest].compactMap { $0 }
+        let marks = [mark, try readMark()].compactMap { $0 }
         guard !marks.isEmpty else { return try staging.finish() }
         do throws(StorageError) {
             return try staging.finish(continuing: pages) { (snapshot) throws(StorageError) in
@@ -131,7 +138,7 @@ package final class SnapshotFetch {
         let remaining = try repair.repair(bad, with: log, notify: notify)
         corruption = .pages(remaining)
         repairedCount = bad.count - remaining.count
-        return remaining.isEmpty ? .repaired : .request(try beginSnapshot())
+        return remaining.isEmpty ? .repaired : try beginSnapshot()
     }
 
     /// Saves the progress of an interrupted transfer, so that the next transfer can resume.

@@ -66,7 +66,7 @@ final class SnapshotExchange: @unchecked Sendable {
         defer { monitor.unlock() }
         guard !isStopping, plan.begin(now: MonotonicClock.now) else { return false }
         let newReceiver = SnapshotReceiver(
-            member: member, pages: pages, log: log, condition: plan.condition(given: corruption),
+            member: member, pages: pages, log: log, corruption: plan.untrustedPages(corruption),
             disk: disk,
             directory: directory, counts: metrics.counts(of: member).snapshotsReceived,
             logger: logger, notify: notify

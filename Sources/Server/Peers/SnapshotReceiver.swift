@@ -23,7 +23,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     private let member: MemberID
     private let pages: PageStore
     private let log: LogStore
-    private let condition: FetchPlan.LocalCondition
+    private let corruption: Corruption?
     private let disk: any Disk
     private let directory: String
     private let counts: TransferCounts
@@ -54,15 +54,15 @@ final class SnapshotReceiver: @unchecked Sendable {
     ///   - notify: reports changes in the state of the database file to the replica.
     ///   - ended: called when the transfer ends; `isComplete` means that a snapshot is ready to be installed.
     init(
-        member: MemberID, pages: PageStore, log: LogStore, condition: FetchPlan.LocalCondition,
-        disk: any Disk, directory: String, counts: TransferCounts, logger: Logger,
+        member: MemberID, pages: PageStore, log: LogStore, corruption: Corruption?, disk: any Disk,
+        directory: String, counts: TransferCounts, logger: Logger,
         notify: @escaping @Sendable (ReplicaNotification) -> Void,
         ended: @escaping @Sendable (_ isComplete: Bool, StorageError?) -> Void
     ) {
         self.member = member
         self.pages = pages
         self.log = log
-        self.condition = condition
+        self.corruption = corruption
         self.disk = disk
         self.directory = directory
         self.counts = counts
@@ -123,17 +123,24 @@ final class SnapshotReceiver: @unchecked Sendable {
     private func run(
         urls: [PeerURL], reaching index: LogIndex, over network: PeerNetwork
     ) throws(StorageError) -> Outcome {
-        guard condition.corruption == nil || holdCheckpoints() else { return .interrupted }
+        guard corruption == nil || holdCheckpoints() else { return .interrupted }
         let fetch = SnapshotFetch(
-            condition, of: pages, log, disk: disk, directory: directory, notify: notify)
+            corruption, of: pages, log, disk: disk, directory: directory,
+            status: network.inbox.status, notify: notify)
         fetch.indexMin = index.rawValue
         defer { log(repairedBy: fetch) }
         try search(for: fetch)
         guard let connection = connect(urls, network) else { return .interrupted }
-        var request = try fetch.begin()
-        while sendRequest(request, over: connection), let step = try receiveResponse(to: fetch) {
+        var next: SnapshotFetch.Step? = try fetch.begin()
+        while let step = next {
             switch step {
-            case .request(let another): request = another
+            case .request(let request):
+                next = sendRequest(request, over: connection) ? try receiveResponse(to: fetch) : nil
+            case .postponed(let reason):
+                logger.info(
+                    "postponed a snapshot",
+                    metadata: ["member": "\(memberText)", "reason": "\(reason)"])
+                return .interrupted
             case .repaired: return .repaired
             case .complete(let state):
                 logger.info("fetched a snapshot", metadata: ["index": "\(state.index)"])

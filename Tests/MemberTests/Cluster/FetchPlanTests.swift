@@ -24,28 +24,10 @@ import Testing
     @Test("snapshot: after a corruption error no local page is trusted")
     func doubts() {
         var plan = FetchPlan()
-        #expect(
-            plan.condition(given: nil).corruption == nil
-                && plan.condition(given: .pages([3])).corruption == .pages([3]))
+        #expect(plan.untrustedPages(nil) == nil && plan.untrustedPages(.pages([3])) == .pages([3]))
         plan.ended(.corrupt(file: "db", offset: 0, reason: "test"), now: Self.tick(0))
         #expect(
-            plan.condition(given: nil).corruption == .everything
-                && plan.condition(given: .pages([3])).corruption == .everything)
-    }
-
-    @Test("read errors: they are permanent after a minute, and a later outage starts a new count")
-    func readErrors() {
-        var plan = FetchPlan()
-        let cause = DiskError.failed(path: "db", operation: "read", code: 5)
-        let verdicts = [0, 30, 45, 59, 60, 61, 121, 122].map { (second: UInt64) in
-            let now = Self.tick(second * 1000)
-            #expect(plan.begin(now: now) && plan.isFetching)
-            // One attempt goes to a member that is down.
-            defer {
-                plan.ended(second == 45 ? nil : .unreadablePage(page: 2, cause: cause), now: now)
-            }
-            return plan.condition(given: nil).areReadErrorsPermanent
-        }
-        #expect(verdicts == [false, false, false, false, false, true, false, false])
+            plan.untrustedPages(nil) == .everything
+                && plan.untrustedPages(.pages([3])) == .everything)
     }
 }

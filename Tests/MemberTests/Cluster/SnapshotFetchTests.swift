@@ -11,7 +11,7 @@ import TestSupport
 @testable import MemberTestSupport
 
 @Suite struct SnapshotFetchTests {
-    private enum Verdict { case accepted, refused, postponed, tooOld }
+    private enum Verdict { case accepted, refused, failed, postponed }
 
     /// The disk of the member that fetches.
     private let disk: FaultyDisk
@@ -35,7 +35,8 @@ import TestSupport
     }
 
     private func fetch(
-        from sender: ReplicaRig, losing table: String, isReadable: Bool, isPermanent: Bool = false
+        from sender: ReplicaRig, losing table: String, isReadable: Bool,
+        errors: ReadErrors = .absent
     ) throws -> Verdict {
         let page = try successor.read { (reader, _) throws(StorageError) in
             try reader.connection.integer(
@@ -48,33 +49,44 @@ import TestSupport
             disk.spoil("data/db", offset..<offset + 4096)
         }
         let member = try ReplicaRig(disk: disk)
+        member.status.readErrors = errors
         let fetch = SnapshotFetch(
-            .init(corruption: .everything, areReadErrorsPermanent: isPermanent),
-            of: member.store.pages, member.store.log, disk: disk, directory: ReplicaRig.directory
+            .everything, of: member.store.pages, member.store.log, disk: disk,
+            directory: ReplicaRig.directory, status: member.status
         ) { _ in }
         do {
-            let responder = try SnapshotResponder(to: try fetch.begin(), from: sender.store.pages)
+            guard case .request(let request) = try fetch.begin() else { return .postponed }
+            let responder = try SnapshotResponder(to: request, from: sender.store.pages)
             while true {
                 let chunk = try #require(try responder.next(bytesMax: 1 << 20))
-                if case .complete = try fetch.take(chunk) { return .accepted }
+                switch try fetch.take(chunk) {
+                case .complete: return .accepted
+                case .postponed: return .postponed
+                default: continue
+                }
             }
         } catch StorageError.logDivergence {
             return .refused
         } catch StorageError.unreadablePage {
-            return .postponed
-        } catch StorageError.busy(let reason) where reason.contains("lacks committed entry") {
-            return .tooOld
+            return .failed
         }
     }
 
     @Test("a snapshot that ends before the member's committed entries is no repair")
     func olderSnapshot() throws {
-        #expect(try fetch(from: .started(), losing: "lease", isReadable: false) == .tooOld)
+        #expect(try fetch(from: .started(), losing: "lease", isReadable: false) == .postponed)
     }
 
-    @Test("a read error postpones the comparison", arguments: ["meta", "log", "revision_time"])
+    @Test("a read error does not skip the comparison", arguments: ["meta", "log", "revision_time"])
     func shortReadError(table: String) throws {
-        #expect(try fetch(from: stranger, losing: table, isReadable: false) == .postponed)
+        #expect(try fetch(from: stranger, losing: table, isReadable: false) == .failed)
+    }
+
+    @Test("no snapshot is fetched while any page may become readable again")
+    func recentReadError() throws {
+        let verdict = try fetch(
+            from: successor, losing: "lease", isReadable: false, errors: .recent)
+        #expect(verdict == .postponed)
     }
 
     @Test(
@@ -82,7 +94,9 @@ import TestSupport
         arguments: ["meta", "log", "revision_time"], [true, false])
     func lostPage(table: String, isReadable: Bool) throws {
         let verdicts = try [successor, stranger].map {
-            try fetch(from: $0, losing: table, isReadable: isReadable, isPermanent: !isReadable)
+            try fetch(
+                from: $0, losing: table, isReadable: isReadable,
+                errors: isReadable ? .absent : .permanent)
         }
         #expect(verdicts == [.accepted, .refused])
     }

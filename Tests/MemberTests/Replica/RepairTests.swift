@@ -50,9 +50,23 @@ import Testing
         }
         #expect(found(isProven: false) && !repair.isProven)
         #expect(found(isProven: true) && repair.isProven)
-        #expect(!found(isProven: false) && repair.isProven)
+        #expect(found(isProven: false) && !found(isProven: false) && repair.isProven)
         _ = repair.markRepaired([3], remaining: [])
         #expect(!repair.isProven)
+    }
+
+    @Test("read errors: they are permanent once a page has been unreadable for a minute")
+    func permanence() {
+        var repair = Repair()
+        for (page, time): (UInt32, UInt64) in [(3, 0), (4, 30_000), (3, 50_000)] {
+            _ = repair.add(.pages([page]), isProven: false, now: Self.tick(time))
+        }
+        #expect(repair.readErrors(at: Self.tick(59_999)) == .recent)
+        #expect(repair.readErrors(at: Self.tick(60_000)) == .permanent)
+        _ = repair.markRepaired([3], remaining: [])
+        #expect(repair.readErrors(at: Self.tick(60_000)) == .recent)
+        _ = repair.add(.pages([4]), isProven: true, now: Self.tick(60_000))
+        #expect(repair.readErrors(at: Self.tick(60_000)) == .absent)
     }
 
     @Test("corruption: the members are asked in rotation, and one that was not asked is still next")
