@@ -8,9 +8,10 @@ from __future__ import annotations
 
 import random
 import shutil
+import sqlite3
 import subprocess
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -138,10 +139,15 @@ def test_entries_of_a_higher_term_do_not_replace_it(reverted: Cluster, tmp_path:
     check_stops_and_keeps(reverted.members[2].start(wait=False), tmp_path)
 
 
+def shim(name: str, folder: Path) -> Path:
+    library, source = folder / f"{name}.so", Path(__file__).with_name(f"{name}.c")
+    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library, source], check=True)
+    return library
+
+
 def step_clocks(cluster: Cluster, members: list[Member], folder: Path) -> None:
     """Sets their clocks ahead, as on VMs that resume. The next revisions then get no time."""
-    library, source = folder / "wrong_clock.so", Path(__file__).with_name("wrong_clock.c")
-    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library, source], check=True)
+    library = shim("wrong_clock", folder)
     for member in members:
         member.stop()
         member.environment = {"LD_PRELOAD": str(library), "WRONG_CLOCK": str(folder / "shift")}
@@ -149,7 +155,7 @@ def step_clocks(cluster: Cluster, members: list[Member], folder: Path) -> None:
     (folder / "shift").write_text("600")
 
 
-def start_behind_the_log(cluster: Cluster) -> Member:
+def start_behind_the_log(cluster: Cluster, until: str = "fetching a snapshot") -> Member:
     """Starts the third member once the others can send it only a snapshot."""
     *older, newer = cluster.members
     segments = [min((member.data_dir / "log").glob("*.wal")) for member in older]
@@ -162,7 +168,7 @@ def start_behind_the_log(cluster: Cluster) -> Member:
         member.stop()
     start_all(cluster, older)
     newer.start(wait=False)
-    wait_until(lambda: "fetching a snapshot" in newer.log(), "the member fetches a snapshot")
+    wait_until(lambda: until in newer.log(), f"the member logs {until!r}")
     return newer
 
 
@@ -172,6 +178,26 @@ def test_a_snapshot_does_not_replace_it(reverted: Cluster, tmp_path: Path, clock
         step_clocks(reverted, reverted.members[:2], tmp_path)
     write_others(reverted, 2 * len(LOST))
     check_stops_and_keeps(start_behind_the_log(reverted), tmp_path)
+
+
+def test_a_snapshot_does_not_replace_it_during_a_read_error(reverted: Cluster, tmp_path: Path) -> None:
+    *older, newer = reverted.members
+    write_others(reverted, 2 * len(LOST))
+    for member in older:
+        member.stop()
+    # A clean stop moves the writes from the log into the database file.
+    newer.start(wait=False)
+    wait_until(lambda: reverted.status(newer), "the member has opened its store")
+    newer.stop()
+    start_all(reverted, older)
+    with closing(sqlite3.connect(f"file:{newer.data_dir}/db?immutable=1", uri=True)) as database:
+        [(page,)] = database.execute("SELECT rootpage FROM sqlite_master WHERE name = 'meta'")
+    fault = tmp_path / "unreadable"
+    fault.write_text(str((page - 1) * 4096))
+    newer.environment = {"LD_PRELOAD": str(shim("unreadable_disk", tmp_path)), "UNREADABLE": str(fault)}
+    start_behind_the_log(reverted, until="postponed a snapshot")
+    fault.unlink()
+    check_stops_and_keeps(newer, tmp_path)
 
 
 def test_a_snapshot_does_not_replace_writes_without_a_revision(tmp_path: Path) -> None:
