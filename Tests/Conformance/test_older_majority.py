@@ -15,10 +15,11 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
+import requests
 
 from client import Client
 from cluster import Cluster, Member, wait_until
-from server import READY, Server, binary
+from server import READY, Server, binary, free_port
 
 pytestmark = [pytest.mark.cluster, pytest.mark.martlet]
 
@@ -195,7 +196,11 @@ def test_a_snapshot_does_not_replace_it_during_a_read_error(reverted: Cluster, t
     fault = tmp_path / "unreadable"
     fault.write_text(str((page - 1) * 4096))
     newer.environment = {"LD_PRELOAD": str(shim("unreadable_disk", tmp_path)), "UNREADABLE": str(fault)}
+    probes = f"http://127.0.0.1:{free_port()}"
+    newer.flags.append(f"--listen-metrics-urls={probes}")
     start_behind_the_log(reverted, until="postponed a snapshot")
+    wait_until(lambda: requests.get(f"{probes}/livez", timeout=5).ok, "the waiting member is live")
+    assert not requests.get(f"{probes}/readyz/data_corruption", timeout=5).ok
     fault.unlink()
     check_stops_and_keeps(newer, tmp_path)
 

@@ -414,6 +414,12 @@ extension RequestRouter {
         if let loop = context.status.hungLoop {
             return report("\(Watchdog.name(of: loop)) is unresponsive")
         }
+        // A restart would begin the wait for unreadable pages again, and so could prevent their repair from a peer.
+        if !linearizable, context.status.readErrors != .absent, context.status.leader != nil,
+            !context.status.leadsAsSoleVoter
+        {
+            return report(nil)
+        }
         if linearizable, context.status.access == .incomplete {
             return report(EtcdError.standbyIncomplete.rawValue)
         }
