@@ -200,7 +200,7 @@ def test_a_snapshot_does_not_replace_it_during_a_read_error(reverted: Cluster, t
     newer.flags.append(f"--listen-metrics-urls={probes}")
     start_behind_the_log(reverted, until="postponed a snapshot")
     wait_until(lambda: requests.get(f"{probes}/livez", timeout=5).ok, "the waiting member is live")
-    assert not requests.get(f"{probes}/readyz/data_corruption", timeout=5).ok
+    assert not requests.get(f"{probes}/readyz/serializable_read", timeout=5).ok
     fault.unlink()
     check_stops_and_keeps(newer, tmp_path)
 

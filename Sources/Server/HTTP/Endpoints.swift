@@ -229,7 +229,7 @@ final class Endpoints: HTTPHandler {
         if !isLocal, router.context.status.hasLocalCorruption, !excluded.contains("CORRUPT") {
             return report("the database is corrupt or unreadable")
         }
-        router.probeRead(linearizable: !isLocal) { error in
+        router.probeRead(linearizable: !isLocal, isLiveness: isLocal) { error in
             report(error.map { "RANGE ERROR:\($0)" })
         }
     }
@@ -263,7 +263,7 @@ final class Endpoints: HTTPHandler {
             let excluded = request.query.filter { $0.0 == "exclude" }.map { $0.1 }
             checks.removeAll { excluded.contains($0) }
             let isVerbose = request.query.contains { $0.0 == "verbose" }
-            runChecks(checks[...], results: []) { [metrics] results in
+            runChecks(checks[...], of: probe, results: []) { [metrics] results in
                 for result in results {
                     metrics.server.healthChecks.counter([
                         result.name, result.error == nil ? "success" : "error",
@@ -278,16 +278,16 @@ final class Endpoints: HTTPHandler {
     private typealias CheckResult = (name: String, error: String?)
 
     private func runChecks(
-        _ left: ArraySlice<String>, results: [CheckResult],
+        _ left: ArraySlice<String>, of probe: Probe, results: [CheckResult],
         _ report: @escaping ([CheckResult]) -> Void
     ) {
         guard let name = left.first else { return report(results) }
-        run(check: name) { error in
-            self.runChecks(left.dropFirst(), results: results + [(name, error)], report)
+        run(check: name, of: probe) { error in
+            self.runChecks(left.dropFirst(), of: probe, results: results + [(name, error)], report)
         }
     }
 
-    private func run(check name: String, _ report: @escaping (String?) -> Void) {
+    private func run(check name: String, of probe: Probe, _ report: @escaping (String?) -> Void) {
         switch name {
         case "data_corruption":
             let isCorrupt = router.context.status.isCorrupt
@@ -298,7 +298,8 @@ final class Endpoints: HTTPHandler {
                     ? "alarm activated: CORRUPT"
                     : isDatabaseCorrupt ? "the database is corrupt: it is being repaired" : nil)
         case "linearizable_read": router.probeRead(linearizable: true, report)
-        case "serializable_read": router.probeRead(linearizable: false, report)
+        case "serializable_read":
+            router.probeRead(linearizable: false, isLiveness: probe == .live, report)
         case "non_learner":
             report(router.context.status.refusesAsLearner ? "not supported for learner" : nil)
         default: report(nil)
@@ -409,15 +410,15 @@ final class Endpoints: HTTPHandler {
 
 extension RequestRouter {
     /// Checks health by reading one key, which need not exist; reports the error text, or nil on success.
-    func probeRead(linearizable: Bool, _ report: @escaping (String?) -> Void) {
+    func probeRead(
+        linearizable: Bool, isLiveness: Bool = false, _ report: @escaping (String?) -> Void
+    ) {
         // This loop could still read, but requests that need the hung loop are blocked.
         if let loop = context.status.hungLoop {
             return report("\(Watchdog.name(of: loop)) is unresponsive")
         }
         // A restart would begin the wait for unreadable pages again, and so could prevent their repair from a peer.
-        if !linearizable, context.status.readErrors != .absent, context.status.leader != nil,
-            !context.status.leadsAsSoleVoter
-        {
+        if isLiveness, context.status.readErrors != .absent, !context.status.leadsAsSoleVoter {
             return report(nil)
         }
         if linearizable, context.status.access == .incomplete {
