@@ -142,7 +142,9 @@ struct HistoryCommand {
             }
             for window in chain.windows {
                 let last = min(end, revisionMax, shared, window.end.revision)
-                skip(through: min(window.base.end.revision, last), "are not in the archive")
+                skip(
+                    through: min(window.base.end.revision, last),
+                    "are not in the archive, or a restore skipped these numbers")
                 guard listedRevision < last else { continue }
                 try rebuild.visit(chain, after: listedRevision, through: last) {
                     (reader, revision) throws(StorageError) in
