@@ -20,6 +20,7 @@ import requests
 from client import Client
 from cluster import Cluster, Member, wait_until
 from server import READY, Server, binary, free_port
+from shims import shim
 
 pytestmark = [pytest.mark.cluster, pytest.mark.martlet]
 
@@ -138,12 +139,6 @@ def test_entries_of_a_higher_term_do_not_replace_it(reverted: Cluster, tmp_path:
     raise_term(reverted, reverted.client(0).status().raftTerm + 1)
     write_others(reverted, 2 * len(LOST))
     check_stops_and_keeps(reverted.members[2].start(wait=False), tmp_path)
-
-
-def shim(name: str, folder: Path) -> Path:
-    library, source = folder / f"{name}.so", Path(__file__).with_name(f"{name}.c")
-    subprocess.run([shutil.which("cc") or "clang", "-shared", "-fPIC", "-o", library, source], check=True)
-    return library
 
 
 def step_clocks(cluster: Cluster, members: list[Member], folder: Path) -> None:

@@ -7,7 +7,6 @@ test_cluster_disks.py). Source of truth: Troubleshooting.md, "Disk errors".
 from __future__ import annotations
 
 import random
-import shutil
 import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -19,6 +18,7 @@ import requests
 from client import Client, op_put
 from cluster import Cluster, Member, wait_until
 from server import binary
+from shims import shim
 
 pytestmark = [pytest.mark.cluster, pytest.mark.martlet]
 
@@ -29,11 +29,7 @@ WHOLE_FILE = -1
 
 @pytest.fixture(scope="module")
 def library(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    built = tmp_path_factory.mktemp("shim") / "unreadable_disk.so"
-    compiler = shutil.which("cc") or "clang"
-    subprocess.run([compiler, "-shared", "-fPIC", "-o", built, Path(__file__).with_name("unreadable_disk.c")],
-                   check=True)
-    return built
+    return shim("unreadable_disk", tmp_path_factory.mktemp("shim"))
 
 
 def fault_file(member: Member) -> Path:
