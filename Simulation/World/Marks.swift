@@ -63,7 +63,7 @@ public final class Marks {
         case .repaired: reach(.pagesMended)
         case .leaderChanged, .readable, .requestFailed, .stopped, .diskFull, .logCorrupt,
             .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards, .format,
-            .batchRepeated, .batchExceedsBudget:
+            .batchRepeated, .batchExceedsBudget, .quotaRuleReached:
             break
         }
     }

@@ -30,6 +30,7 @@ package struct Finding {
         case certificateExpiry = "certificate-expiry"
         case certificateFile = "certificate-file"
         case quota
+        case prefixQuota = "prefix-quota"
         case noCompaction = "no-compaction"
         case busyClient = "busy-client"
         case connectionLimit = "connection-limit"
@@ -91,6 +92,7 @@ package struct Diagnosis {
         var all = survey.availabilityFindings + survey.certificateFindings
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
         all += survey.archiveFindings + survey.memberFindings + survey.standbyFindings
+        all += survey.quotaRuleFindings
         // Report logged errors only if every other finding is just a risk; a more severe finding may explain them.
         if all.allSatisfy({ $0.impact == .risk }) { all += survey.loggedErrors }
         all += survey.restartFindings

@@ -1,6 +1,7 @@
 // MemberReport.swift: the health report that a member sends to its peers and to `martlet status`.
 // Belongs here: fields and their numbers. Never here: judging them (Diagnosis.swift).
-// Invariant: no key, value, user or client address is in a report, because the status page needs no login.
+// Invariant: no key, value, user or client address is in a report, because the status page needs no login. The
+// exception is the prefix that is filling a quota.
 
 package import Calls
 package import Etcd
@@ -92,6 +93,8 @@ package struct MemberReport: FieldMessage {
     package var dataDirectory = ""
     /// The peer URLs that the member is configured with, which the member list may lack.
     package var advertisedURLs: [String] = []
+    /// Nil if the member's release knows no quota rules.
+    package var quotas: QuotaReport?
     /// Nil if the member's release knows no standbys.
     package var standby: StandbyReport?
     /// Nil if the member's release does not report it.
@@ -173,6 +176,7 @@ package struct MemberReport: FieldMessage {
         try fields.field(45, &advertisedURLs)
         try fields.field(46, &standby)
         try fields.field(47, &supervisor)
+        try fields.field(56, &quotas)
     }
 }
 

@@ -18,7 +18,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case rangeStream, downgrade
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
-    case query, format, report, changes, archive, scale, bundle, standby
+    case query, format, report, changes, archive, scale, bundle, standby, quota
 
     /// The HTTP/2 `:path` of the method.
     package var path: String {
@@ -84,6 +84,7 @@ package enum Method: Int, CaseIterable, Sendable {
         case .scale: "/martletpb.Cluster/Scale"
         case .bundle: "/martletpb.Status/Bundle"
         case .standby: "/martletpb.Cluster/Standby"
+        case .quota: "/martletpb.Storage/Quota"
         }
     }
 
@@ -110,7 +111,7 @@ package enum Method: Int, CaseIterable, Sendable {
         switch self {
         case .memberList, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .alarm, .status,
             .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .format, .report,
-            .archive, .scale, .bundle, .standby:
+            .archive, .scale, .bundle, .standby, .quota:
             64 << 10
         default: nil
         }

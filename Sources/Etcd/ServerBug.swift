@@ -179,6 +179,12 @@
         case eventsNotAdmitted
         /// Writes continue regardless of the memory used by page versions.
         case versionsUnbounded
+        /// A new leader does not count the changes that followed the stored usage of the quota rules.
+        case quotaSkipsUnstoredChanges
+        /// Compaction subtracts changes from a quota rule that has not counted them yet.
+        case quotaSubtractsUncounted
+        /// The usage of the quota rules is kept after a leader of an older release, which did not maintain it.
+        case quotaTrustsOlderLeader
         /// A response without events is sent between the fragments of a streamed revision.
         case transferInterleaves
         /// A revision that is streamed loses its second event.

@@ -45,7 +45,7 @@ extension Method {
         case .put, .deleteRange: AccessRule(requirement: .keys, stage: .onExecution)
         // A read-only transaction bypasses the log, and is checked like a range instead.
         case .txn: AccessRule(requirement: .keys, stage: .onExecution)
-        case .compact, .format, .archive, .standby:
+        case .compact, .format, .archive, .standby, .quota:
             AccessRule(requirement: .root, stage: .onExecution)
         case .watch: AccessRule(requirement: .keys, stage: .onReading)
         case .leaseGrant: AccessRule(requirement: .user, stage: .onExecution)

@@ -21,6 +21,7 @@ struct DueWork {
     var defragments = false
     var reclaimsSpace = false
     var rewritesValues = false
+    var countsQuotas = false
     /// The storage format that a new cluster adopts.
     var initialFormat: StoreFormat?
     /// True raises the disk-full alarm, false clears it, and nil leaves it unchanged.
@@ -35,7 +36,7 @@ struct DueWork {
     var isEmpty: Bool {
         expired.isEmpty && expiredLogins.isEmpty && checkpoints.isEmpty && renewalResponses.isEmpty
             && lateKeepAlives.isEmpty && compactTo == nil && !compacts && !defragments
-            && !reclaimsSpace
+            && !reclaimsSpace && !countsQuotas
             && !rewritesValues && initialFormat == nil
             && diskAlarm == nil && !clearsQuotaAlarm && !raisesCorrupt
     }
@@ -57,6 +58,7 @@ struct BackgroundWork {
     private var defragmentation = Defragmentation()
     private var reclamation = SpaceReclamation()
     private var rewriting: ValueRewriting
+    private var quotaCounting = QuotaCounting()
     /// The start of the turn that ran the last step; nil once that turn has ended.
     private var stepBegan: Tick?
     /// The estimated cost of a page read in a background step; unlike requests, steps read old, often uncached pages.
@@ -172,6 +174,12 @@ struct BackgroundWork {
         defragmentation.nextStep = defragmentation.nextStep?.advanced(milliseconds: 2 * length)
         reclamation.nextStep = reclamation.nextStep?.advanced(milliseconds: length)
         rewriting.delay(by: 2 * length)
+        quotaCounting.delay(by: length)
+    }
+
+    /// When the usage of the quota rules is to be counted further; nil for never.
+    func nextQuotaStep(on executor: Executor) -> Tick? {
+        quotaCounting.due(on: executor).map { max($0, pausedUntil) }
     }
 
     /// When stored values are to be rewritten next; nil for never.
@@ -212,6 +220,7 @@ struct BackgroundWork {
         }
         if executor.isTooFullToConvert(bytesInUse: bytesInUse) { rewriting.hold(until: later) }
         due.rewritesValues = nextRewrite(on: executor).map { $0 <= now } ?? false
+        due.countsQuotas = !isLogSpaceLow && nextQuotaStep(on: executor).map { $0 <= now } ?? false
         if !isFrozen || isCopying { due.initialFormat = executor.initialFormat }
         due.clearsQuotaAlarm = executor.canClearQuotaAlarm(bytesInUse: bytesInUse)
         let isLate = !keepAlivesAwaitingRevocation.isEmpty
@@ -338,6 +347,11 @@ struct BackgroundWork {
         if due.compacts, !executor.compaction.isNew { try compact(on: executor, output: output) }
         if due.defragments { try stepDefragmentation(on: executor) }
         if due.rewritesValues { try rewriteValues(on: executor) }
+        if due.countsQuotas {
+            try quotaCounting.step(
+                on: executor, limit: stepLimitMax, pageLoadsMax: pageLoadsPerStepMax)
+            stepBegan = executor.now
+        }
         // A failed step is not counted: its batch is discarded, and `putBack` restores these counters.
         stepLoads += connection.pageLoads - loadsBefore
         if due.reclaimsSpace { try reclaimSpace(on: executor) }
@@ -396,7 +410,9 @@ struct BackgroundWork {
     ) throws(RequestFailure) {
         let limit = nextStepLimit(stepLimit, on: executor)
         let hasMore = try storing { () throws(StorageError) in
-            try executor.compactor.step(limit: limit, pageLoadsMax: pageLoadsPerStepMax)
+            try executor.compactor.step(
+                limit: limit, pageLoadsMax: pageLoadsPerStepMax,
+                willRemove: executor.quotas.removalObserver)
         }
         defragmentation.removedCount += executor.compactor.removedCount
         if hasMore {

@@ -5,7 +5,7 @@
 //
 //   requests: 1 request*   request: 1 sequence  2 kind  3 message  4 nonce  5 user  6 auth revision  7 term  8 round
 //                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
-//                                   16 sibling count  17 standby
+//                                   16 sibling count  17 standby  24 quota
 //   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //
 // A round numbers the heartbeats that confirm a leader for linearizable reads. Each frame carries its sender's term and
@@ -80,7 +80,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     /// flag, and their messages have no field 1. An older leader ignores the flag and tries to revoke lease 0, which
     /// never exists, so it rejects only this request.
     enum ExtendedKind {
-        case v2, format, archive, standby
+        case v2, format, archive, standby, quota
     }
 
     package var sequence: UInt64 = 0
@@ -122,6 +122,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 15: if try reader.bool(field) { extendedKind = .archive }
             case 16: siblingCount = try reader.uint64(field)
             case 17: if try reader.bool(field) { extendedKind = .standby }
+            case 24: if try reader.bool(field) { extendedKind = .quota }
             default: try reader.skip(field)
             }
         }
@@ -145,6 +146,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(15, extendedKind == .archive)
         writer.uint64(16, siblingCount)
         writer.bool(17, extendedKind == .standby)
+        writer.bool(24, extendedKind == .quota)
     }
 }
 
@@ -191,6 +193,7 @@ extension ForwardedRequestFields {
         case .control(.format(let message)): set(extended: .format, message)
         case .control(.archive(let message)): set(extended: .archive, message)
         case .control(.standby(let message)): set(extended: .standby, message)
+        case .control(.quota(let message)): set(extended: .quota, message)
         case .follow: set(extended: .standby, StandbyRequest.with { $0.action = .obsolete })
         case .loginUsed(let message): set(.loginUsed, message)
         case .moveLeader, .defragment, .readIndex, .subscribe: return nil
@@ -247,6 +250,7 @@ extension ForwardedRequestFields {
         case .format: return .control(.format(try FormatRequest(decoding: bytes)))
         case .archive: return .control(.archive(try ArchiveRequest(decoding: bytes)))
         case .standby: return .control(.standby(try StandbyRequest(decoding: bytes)))
+        case .quota: return .control(.quota(try QuotaRequest(decoding: bytes)))
         case nil: break
         }
         guard let kind = Kind(rawValue: kind) else { throw .unknownKind(kind) }

@@ -38,6 +38,7 @@ extension Replica {
             connection: connection, identity: settings.identity, settings: settings.executor,
             leaseIDs: LeaseIDGenerator(seed: settings.seed &+ node.term.rawValue), now: now,
             leaseGrace: settings.electionTimeoutMilliseconds, logIndex: pages.tipState.logIndex,
+            hasQuotaCounts: pages.tipState.header.hasQuotaCounts,
             sendHeartbeats: { [unowned self] in sendHeartbeats() })
         if let carriedState { executor.resume(with: carriedState) }
         executor.leases.committedIndex = status.applied

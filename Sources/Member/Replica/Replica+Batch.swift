@@ -169,6 +169,7 @@ extension Replica {
     private func commit(_ tip: Tip) throws(StorageError) -> EncodedBatch? {
         let executor = tip.executor
         try writer.recordTimes(of: executor)
+        try executor.quotas.endBatch()
         try tip.stamps.endBatch(for: executor.members)
         try tip.commit.run()
         if background.takeFreelistOrderingRequest() {
@@ -201,6 +202,9 @@ extension Replica {
         } catch .refused(let error) {
             responses.append(
                 ProposedBatch.Response(to: request.origin, .failure(executor.status(of: error))))
+            if let refusal = executor.quotaRefusal.take() {
+                output.report(.quotaRuleReached(refusal))
+            }
             // A single request's writes cannot be rolled back, so the whole batch is discarded.
             guard !executor.hasChangedKeys else {
                 throw .store(.tooLarge(what: "a request that had begun to write"))

@@ -71,6 +71,7 @@ extension Replica {
         due.add(executor.logins.clock.nextDeadline.map { max($0, background.nextLoginCheck) })
         due.add(background.nextWake)
         due.add(background.nextRewrite(on: executor))
+        due.add(background.nextQuotaStep(on: executor))
         return due.tick
     }
 

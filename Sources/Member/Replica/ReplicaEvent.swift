@@ -40,6 +40,8 @@ package enum ReplicaEvent: Equatable, Sendable {
     case quotaNear(bytesInUse: Int64, quota: Int64)
     /// The quota is used up, or has free space again.
     case quotaReached(Bool)
+    /// A quota rule has refused a write.
+    case quotaRuleReached(QuotaRefusal)
     /// The storage format has changed, or was already newer than the original one at startup.
     ///
     /// `isAccepted` is whether this member's settings allow that format.

@@ -11,11 +11,14 @@ package enum ControlRequest: Sendable {
     case archive(ArchiveRequest)
     /// Reads or changes the phase of a standby.
     case standby(StandbyRequest)
+    /// Lists or changes the quota rules.
+    case quota(QuotaRequest)
 
     /// The API method whose access rule applies; nil for an action that members request on their own.
     var method: Method? {
         switch self {
         case .format: .format
+        case .quota: .quota
         case .archive(let request): request.action.isInternal ? nil : .archive
         case .standby(let request): [.barrier, .obsolete].contains(request.action) ? nil : .standby
         }
@@ -24,7 +27,7 @@ package enum ControlRequest: Sendable {
     /// See `RequestKind.isHighPriority`.
     var isHighPriority: Bool {
         switch self {
-        case .format, .standby: true
+        case .format, .standby, .quota: true
         case .archive: false
         }
     }
@@ -37,6 +40,7 @@ extension Executor {
         case .format(let request): try format(request)
         case .archive(let request): try archive(request)
         case .standby(let request): try run(request)
+        case .quota(let request): try quota(request)
         }
     }
 }

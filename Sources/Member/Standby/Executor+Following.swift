@@ -126,6 +126,7 @@ extension Executor {
             (standby.comparedRevision, standby.comparedSecond) = (0, 0)
         }
         standby.enter(.copying)
+        try quotas.restart()
         try jump(to: max(keys.revision, revision))
         batch.firstTimedRevision = .max
         if standby.gapStart > 0 { standby.gapEnd = keys.revision }

@@ -15,6 +15,7 @@ extension Executor {
         } catch {
             throw .refused(error)
         }
+        if quotas.hasRules { try admitByRules(CollectionOfOne(request)) }
         var writer = ProtoWriter(capacity: Executor.responseBytesExpected)
         try put(request, header: header(revision: keys.nextRevision), into: &writer)
         return writer.take()
@@ -45,6 +46,11 @@ extension Executor {
                 try value.withUnsafeBytes { (value) throws(StorageError) in
                     try keys.put(key, value: value, lease: lease)
                 }
+            }
+            if quotas.hasRules {
+                try quotas.add(
+                    request.key, valueBytes: value.count, keys: former?.isLive == true ? 0 : 1,
+                    at: record.revision)
             }
             authRegistry.attached(request.key, to: lease)
             if request.ignoreValue { noteResponse(byteCount: value.count) }

@@ -16,6 +16,9 @@ package enum QuotaThresholds {
         return overflows ? .max : limit
     }
 
+    /// The configured quota from which `limit` was derived.
+    static func configured(_ limit: Int64) -> Int64 { limit - emptyStoreBytes }
+
     /// The usage at which a quota alarm clears: 90%, so that the alarm does not flap with every put.
     static func low(_ quota: Int64) -> Int64 { quota / 10 * 9 }
     /// The usage above which defragmentation starts: 75%, early enough to avoid an alarm.

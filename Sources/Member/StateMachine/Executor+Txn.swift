@@ -14,6 +14,7 @@ extension Executor {
         let view = currentView
         let path = try view.path(of: request)
         try view.check(request, path) { leases[$0] != nil }
+        if quotas.hasRules { try admitByRules(request, path) }
         let operationCount = (path.succeeded ? request.success : request.failure).count
         var responses = DeferredLengths(
             capacity: Executor.responseBytesExpected * operationCount, messages: 2 * operationCount)
@@ -113,12 +114,17 @@ extension TxnRequest {
 extension RequestOp {
     fileprivate var writesOnlyCompactionKey: Bool {
         switch self {
-        case .put(let request):
-            request.key == Self.compactionKey && request.lease == 0
-                && request.value.count <= Self.revisionTextBytesMax
+        case .put(let request): request.isCompactionMark
         case .range: true
         case .deleteRange, .txn, .none: false
         }
+    }
+}
+
+extension PutRequest {
+    /// Whether this is an API server's record of the revision that it is about to compact.
+    var isCompactionMark: Bool {
+        key == Self.compactionKey && lease == 0 && value.count <= Self.revisionTextBytesMax
     }
 
     private static let compactionKey: Bytes = "compact_rev_key"

@@ -72,6 +72,9 @@ package final class Executor {
     let leaseTable: LeaseTable
     let meta: MetaTable
     let times: RevisionTimeWriter
+    let quotas: QuotaLedger
+    /// Set when a quota rule refuses a request, until the replica reports it.
+    var quotaRefusal: QuotaRefusal?
     /// The key tree of API v2.
     private(set) lazy var v2 =
         V2Tree(keys.reader.tree, removalsMax: settings.changesPerRequestMax) {
@@ -113,11 +116,12 @@ package final class Executor {
     /// - Parameters:
     ///   - now: the time from which the leases' remaining TTLs count (Rules.md L7).
     ///   - logIndex: the index of the tip's last entry.
+    ///   - hasQuotaCounts: the `StateHeader.hasQuotaCounts` of the tip.
     ///   - sendHeartbeats: already called during initialization, because there may be millions of leases.
     package init(
         connection: Connection, identity: Identity, settings: ExecutorSettings,
         leaseIDs: LeaseIDGenerator, now: Tick, leaseGrace: UInt64, logIndex: LogIndex = .zero,
-        sendHeartbeats: @escaping () -> Void = {}
+        hasQuotaCounts: Bool = false, sendHeartbeats: @escaping () -> Void = {}
     ) throws(StorageError) {
         self.sendHeartbeats = sendHeartbeats
         work = BatchWork(pageLoads: connection.pageLoads)
@@ -132,6 +136,7 @@ package final class Executor {
         leaseTable = LeaseTable(connection: connection)
         meta = MetaTable(connection: connection)
         times = try RevisionTimeWriter(connection: connection)
+        quotas = try QuotaLedger(connection: connection, isTrusted: hasQuotaCounts)
         standby = try StandbyRecord(storedOn: connection)
         // The rows of an unfinished copy may be erased again, so they do not count toward the revision.
         if standby.phase == .copying { keys.revision = try meta.value(.revisionFloor) ?? 1 }
@@ -239,11 +244,13 @@ package final class Executor {
 
     /// The summary of the tip's state that every log entry carries, so that it can be read without SQL.
     var stateHeader: StateHeader {
-        StateHeader(
+        var header = StateHeader(
             revision: keys.revision, compactedRevision: compacted,
             spare: auth.mark.spare(alarmKinds: alarmRegistry.kinds) | standby.access.headerBits,
             format: converter.state.current
         )
+        header.hasQuotaCounts = quotas.hasRules
+        return header
     }
 
     func takeEvents() -> [ChangeEvent]? { batch.takeEvents() }

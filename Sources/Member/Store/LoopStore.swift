@@ -38,7 +38,8 @@ package final class LoopReader {
         return StoreView(
             revision: header.revision, compacted: header.compactedRevision,
             authMark: AuthMark(header: header),
-            isComplete: StoreAccess(header: header) != .incomplete)
+            isComplete: StoreAccess(header: header) != .incomplete,
+            hasQuotaCounts: header.hasQuotaCounts)
     }
 
     /// Reads the current version of a key; returns nil if the key does not exist.
@@ -229,4 +230,5 @@ package struct StoreView: Equatable, Sendable {
     package var authMark = AuthMark(rawValue: 0)
     /// False while a standby copies its source, when no key may be served.
     package var isComplete = true
+    var hasQuotaCounts = false
 }

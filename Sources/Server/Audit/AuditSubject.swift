@@ -76,6 +76,7 @@ enum AuditSubject {
             json.number("action", Int64(try ArchiveRequest(decoding: message).action.rawValue))
         case .standby:
             json.number("action", Int64(try StandbyRequest(decoding: message).action.rawValue))
+        case .quota: quota(try QuotaRequest(decoding: message), &json)
         case .changes:
             let request = try ChangesRequest(decoding: message)
             range(request.key, request.rangeEnd, &json)
@@ -93,6 +94,15 @@ enum AuditSubject {
             break
         }
         return json.bytes
+    }
+
+    private static func quota(_ request: QuotaRequest, _ json: inout JSONWriter) {
+        json.number("action", Int64(request.action.rawValue))
+        guard request.action != .list else { return }
+        json.binary("prefix", request.rule.prefix)
+        json.flag("each_child", request.rule.isPerChild)
+        json.number("bytes_limit", request.rule.bytesMax)
+        json.number("keys_limit", request.rule.keysMax)
     }
 
     /// Adds the first operations of a transaction, and its label if `martlet undo` sent it.

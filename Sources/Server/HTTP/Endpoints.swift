@@ -141,6 +141,7 @@ final class Endpoints: HTTPHandler {
                 return respond(Self.overloaded)
             }
             metrics.v2?.noteExpired(router)
+            metrics.quotas.refresh()
             return KeyCount(router: router, metrics: metrics.mvcc).refresh { [metrics] in
                 let type = ("content-type", Metrics.contentType)
                 respond(HTTPResponse(status: 200, headers: [type], body: metrics.exposition()))

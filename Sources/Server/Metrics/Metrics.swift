@@ -18,6 +18,7 @@ final class Metrics: Sendable {
     let memory: MemoryMetrics
     let peers = PeerMetrics()
     let certificates = CertificateMetrics()
+    let quotas = QuotaMetrics()
     let restart = RestartMetrics()
     let requests: RequestTimes
     /// Nil if no backups are scheduled, because an alert on backup age would then fire forever.
@@ -52,6 +53,7 @@ final class Metrics: Sendable {
         memory = MemoryMetrics(&registry)
         peers.register(&registry, ownID: identity.memberID)
         certificates.register(&registry)
+        quotas.register(&registry)
         restart.register(&registry)
         backup = makesBackups ? BackupMetrics(&registry) : nil
         archive = ArchiveMetrics(&registry, member: identity.memberID)

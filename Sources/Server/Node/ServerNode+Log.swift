@@ -50,8 +50,8 @@ extension ServerNode {
             logger.info(
                 "transferring leadership",
                 metadata: ["to": "\(target.idText)", "reason": "\(reason)"])
-        // MembershipLog logs these.
-        case .membersChanged, .removed: break
+        // MembershipLog and QuotaMetrics log these.
+        case .membersChanged, .removed, .quotaRuleReached: break
         case .corrupt(let error): log(badPage: error, logger)
         case .repaired: logger.info("repaired the database")
         case .otherIncarnation(let member): log(otherIncarnationOf: member, logger)

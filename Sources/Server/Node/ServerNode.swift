@@ -158,6 +158,7 @@ final class ServerNode {
         member.replica.standbyCommandEnded = standby?.commandEnded
         member.replica.leaseExpired = audit?.leaseExpired
         inbox.setWake { [weak replicaLoop] in replicaLoop?.wake() }
+        metrics.quotas.bind(pages, status)
         bindMetrics(sink: sink, audit: audit, mailboxes: loops.mailboxes)
     }
 
@@ -307,6 +308,7 @@ final class ServerNode {
             case .leaderChanged(_, leader: .some):
                 metrics.server.leaderChanges.increment()
             case .leaderChanged: peers.lostLeader()
+            case .quotaRuleReached(let refusal): metrics.quotas.note(refusal, logger)
             case .readable: portOpener.record(.readable)
             case .membersChanged(let rows, let removed):
                 membership.log(rows)

@@ -30,6 +30,7 @@ final class MaintenanceService {
             .hashKV: MethodHandler(hashKV), .snapshot: MethodHandler(snapshot),
             .moveLeader: MethodHandler(moveLeader), .downgrade: MethodHandler(downgrade),
             .format: MethodHandler(by: replicaClient) { .control(.format($0)) },
+            .quota: MethodHandler(by: replicaClient) { .control(.quota($0)) },
             .standby: MethodHandler(by: replicaClient) { (request: StandbyRequest) in
                 // A barrier needs no permission, so a client's counts as a read.
                 .control(.standby(request.action == .barrier ? .empty : request))

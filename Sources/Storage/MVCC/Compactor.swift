@@ -63,6 +63,10 @@ public final class Compactor {
         _ value: UnsafeRawBufferPointer
     ) -> Void
 
+    /// Receives the packed revisions of an obsolete change and of the change that superseded it, or 0 for a tombstone.
+    public typealias RemovalObserver = (_ revision: Int64, _ successor: Int64) throws(StorageError)
+        -> Void
+
     private struct Removal {
         let revision: Int64
         /// The change that superseded the row, or 0 if the row is listed because it is a tombstone.
@@ -162,9 +166,12 @@ public final class Compactor {
     ///
     /// A step does less if the rows are large or have to be read from the disk.
     ///
-    /// - Parameter pageLoadsMax: the maximum pages to read from the database file, exceeded by at most one change.
+    /// - Parameters:
+    ///   - pageLoadsMax: the maximum pages to read from the database file, exceeded by at most one change.
+    ///   - willRemove: called before each removal, also of a row that is already gone.
     public func step(
-        limit: Int, pageLoadsMax: Int = Compactor.pageLoadsPerStepMax
+        limit: Int, pageLoadsMax: Int = Compactor.pageLoadsPerStepMax,
+        willRemove: RemovalObserver? = nil
     ) throws(StorageError) -> Bool {
         removedCount = 0
         guard let start = try meta.value(.compactionCursor),
@@ -178,7 +185,9 @@ public final class Compactor {
         if !current.isScanned {
             try scan(&current, through: compacted, limit: limit, loadsEnd: loadsEnd)
         }
-        if current.isScanned { try remove(&current.removals, limit: limit, loadsEnd: loadsEnd) }
+        if current.isScanned {
+            try remove(&current.removals, limit: limit, loadsEnd: loadsEnd, willRemove)
+        }
         guard current.isScanned, current.removals.isEmpty else {
             window = current
             return true
@@ -253,12 +262,14 @@ public final class Compactor {
         }
     }
 
-    private func remove(_ removals: inout [Removal], limit: Int, loadsEnd: Int) throws(StorageError)
-    {
+    private func remove(
+        _ removals: inout [Removal], limit: Int, loadsEnd: Int, _ willRemove: RemovalObserver?
+    ) throws(StorageError) {
         let hasBases = try format.current() >= .encodedValues
         let freeEnd = try space.freePages() + Self.pagesFreedPerStepMax
         var (count, keyBytes) = (0, 0)
         while let removal = removals.popLast() {
+            try willRemove?(removal.revision, removal.successor)
             if removal.successor == 0 {
                 keyBytes += try removeKey(deletedAt: removal.revision)
             } else if hasBases {

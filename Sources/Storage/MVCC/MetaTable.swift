@@ -23,6 +23,10 @@ public struct MetaTable {
         case diskAlarm = "disk_alarm"
         /// Like `diskAlarm`, for a NOSPACE alarm that the quota raised.
         case quotaAlarm = "quota_alarm"
+        /// The rules of the quotas by prefix; encoded by the server, and absent if there are none.
+        case quotaRules = "quota_rules"
+        /// Which changes the table `quota_usage` has counted; encoded by the server.
+        case quotaProgress = "quota_progress"
         /// Cluster id, as a bit pattern.
         case clusterID = "cluster"
         /// The cluster's random incarnation, as a bit pattern; absent until a migration or the first leader chooses it.

@@ -116,8 +116,9 @@ final class MemberObserver: Sendable {
         refresh()
     }
 
-    /// Refreshes the certificates, the half-open connections and the backup state.
+    /// Refreshes the certificates, the half-open connections, the backup state and the usage of the quota rules.
     func refresh() {
+        metrics.quotas.refresh()
         let stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
         // Always retry after an error, because fixing a file's permissions does not change its stamp.
         if state.withLock({ $0.stamps != stamps || $0.fileError != nil }) {
@@ -169,6 +170,7 @@ final class MemberObserver: Sendable {
         report.memoryLimitBytes = Int64(memory?.budget.limitBytes ?? 0)
         report.memoryShortages = memory?.shortages.recent.map(\.name) ?? []
         report.restart = restartChecker.request()
+        report.quotas = metrics.quotas.report
         report.standby = metrics.standby.report
         report.standby?.isConfigured = configuration.standby.isOn
         addStatus(to: &report)

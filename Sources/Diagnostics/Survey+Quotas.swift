@@ -1,0 +1,58 @@
+// Survey+Quotas.swift: findings about the quota rules.
+// Belongs here: these rules and their messages. Never here: the quota of the whole store (Survey+Storage.swift).
+// A full prefix is only a risk, because the cluster and all other prefixes work normally.
+
+internal import Etcd
+internal import Formatting
+
+extension Survey {
+    private static let prefixShareMax = 0.8
+    private static let listedPrefixesMax = 10
+
+    var quotaRuleFindings: [Finding] {
+        let latest = reporting.compactMap(\.report.quotas).max { $0.index < $1.index }
+        guard let quotas = latest, quotas.ruleCount > 0 else { return [] }
+        return [unenforcedRules, fullPrefixes(quotas)].compactMap { $0 }
+    }
+
+    private var unenforcedRules: Finding? {
+        guard let leader, let report = leader.report, report.quotas == nil, !report.has(.partial)
+        else { return nil }
+        return Finding(
+            .prefixQuota, .risk, "The quota rules are not enforced.",
+            evidence: ["The leader, \(leader.name), runs a release without quotas by prefix."],
+            fix: "Upgrade all members.")
+    }
+
+    private func fullPrefixes(_ quotas: QuotaReport) -> Finding? {
+        let refusals = leader?.report?.quotas?.refusals ?? []
+        let others = quotas.limits.filter { limit in
+            limit.share >= Self.prefixShareMax && !refusals.contains { $0.prefix == limit.prefix }
+        }.sorted { $0.share > $1.share }
+        guard let first = refusals.first ?? others.first else { return nil }
+        let evidence =
+            refusals.map {
+                "In the last minute, a write was refused when \(Self.describe($0, "had"))."
+            }
+            + others.map { "\(Self.describe($0, "has"))." }
+        return Finding(
+            .prefixQuota, .risk,
+            refusals.isEmpty
+                ? "The prefix \(first.prefix) is near or above its quota."
+                : "Writes to the prefix \(first.prefix) are refused by its quota.",
+            evidence: Array(evidence.prefix(Self.listedPrefixesMax)),
+            fix:
+                "Stop the client that fills it, delete keys that are not needed, and run \"etcdctl compaction "
+                + "\(newest?.revision ?? 0)\"; or raise the limit with \"martlet quota set\". See Quotas.md."
+        )
+    }
+
+    private static func describe(_ limit: QuotaReport.Limit, _ verb: String) -> String {
+        let amounts =
+            limit.resource == QuotaResource.bytes.rawValue
+            ? "\(Units.size(limit.used)) of \(Units.size(limit.limit))"
+            : "\(limit.used) of \(limit.limit) \(limit.resource)"
+        return
+            "\(limit.prefix) \(verb) \(amounts) (\(Units.percent(limit.share)), rule \(limit.rule))"
+    }
+}

@@ -1,0 +1,129 @@
+// Executor+Quota.swift: refuses writes that would exceed a quota rule, and changes the rules.
+// Belongs here: finding the puts of a request. Never here: the limits (QuotaRule+Limits.swift), counting
+// (QuotaLedger.swift), the quota of the whole store (Executor+Space.swift).
+
+package import Etcd
+internal import Storage
+
+/// A write that a rule has refused.
+package struct QuotaRefusal: Equatable, Sendable {
+    package let rule: QuotaRule
+    package let account: QuotaAccount
+    package let resource: QuotaResource
+}
+
+extension Executor {
+    /// Changes the rules as requested, and responds with all of them.
+    func quota(_ request: QuotaRequest) throws(RequestFailure) -> [UInt8] {
+        var response = QuotaResponse.with {
+            $0.storeQuotaBytes = settings.quotaBytes.map(QuotaThresholds.configured) ?? 0
+        }
+        if request.action != .list { try refuseIfCorrupt() }
+        var rule = request.rule
+        rule.prefix = rule.prefix.detached
+        try storing { () throws(StorageError) in
+            switch request.action {
+            case .list: break
+            case .remove: try quotas.remove(rule)
+            case .set:
+                let others = quotas.accounts.rules.count { !$0.limits.hasScope(of: rule) }
+                response.refusal =
+                    others < QuotaRule.countMax
+                    ? rule.fault ?? "" : "there are already \(QuotaRule.countMax) rules"
+                if response.refusal.isEmpty { try quotas.set(rule) }
+            default: response.refusal = "the leader's release does not know this action"
+            }
+            response.usage =
+                try request.keys.isEmpty
+                ? quotas.fullest(Int(request.accountsMax)) : quotas.usage(of: request.keys)
+        }
+        noteChanges(response.usage.reduce(0) { $0 + $1.accounts.count })
+        return response.encoded()
+    }
+
+    /// Refuses a transaction if the puts on its path would exceed a rule; its deletions earn no credit.
+    func admitByRules(_ txn: TxnRequest, _ path: TxnPath) throws(RequestFailure) {
+        var puts: [PutRequest] = []
+        func collect(_ txn: TxnRequest, _ path: TxnPath) {
+            var nested = path.nested.makeIterator()
+            for operation in path.succeeded ? txn.success : txn.failure {
+                if case .put(let request) = operation { puts.append(request) }
+                if case .txn(let inner) = operation, let innerPath = nested.next() {
+                    collect(inner, innerPath)
+                }
+            }
+        }
+        collect(txn, path)
+        try admitByRules(puts)
+    }
+
+    /// Refuses the puts of one request if together they would exceed a rule.
+    ///
+    /// A standby applies its source's changes without this check.
+    func admitByRules(_ puts: some Collection<PutRequest>) throws(RequestFailure) {
+        // An upper bound is enough for nearly all requests, and needs no lookup of their keys.
+        var bound = QuotaDemand()
+        for put in puts { bound.addPut(key: put.key.count, value: put.value.count, former: nil) }
+        var isClear = true
+        for put in puts {
+            try forEachAccount(of: put) { rule, account in
+                let baseline = rule.baseline(of: account.usage)
+                if baseline != account.usage.baseline {
+                    quotas.accounts.change(account) { $0.baseline = baseline }
+                }
+                if put.ignoreValue || rule.exceededLimit(by: bound, in: account.usage) != nil {
+                    isClear = false
+                }
+            }
+        }
+        guard !isClear, let refusal = try refusal(of: puts) else { return }
+        quotaRefusal = refusal
+        throw .refused(.noSpace)
+    }
+
+    private func refusal(of puts: some Collection<PutRequest>) throws(RequestFailure)
+        -> QuotaRefusal?
+    {
+        var demands: [ObjectIdentifier: QuotaDemand] = [:]
+        for put in puts {
+            try allowance.admitOperation()
+            let former = try liveRecord(of: put.key).flatMap { (record) throws(RequestFailure) in
+                try storing { () throws(StorageError) in
+                    try quotas.changes.with(changeAt: record.revision.rawValue) { $0.valueBytes }
+                }
+            }
+            let value = put.ignoreValue ? former ?? 0 : put.value.count
+            try forEachAccount(of: put) { _, account in
+                demands[ObjectIdentifier(account), default: QuotaDemand()]
+                    .addPut(key: put.key.count, value: value, former: former)
+            }
+        }
+        var refusal: QuotaRefusal?
+        for put in puts where refusal == nil {
+            try forEachAccount(of: put) { rule, account in
+                guard refusal == nil, let demand = demands[ObjectIdentifier(account)],
+                    let resource = rule.exceededLimit(by: demand, in: account.usage)
+                else { return }
+                refusal = QuotaRefusal(rule: rule, account: account.usage, resource: resource)
+            }
+        }
+        return refusal
+    }
+
+    /// Calls `body` for each rule that limits a put.
+    private func forEachAccount(of put: PutRequest, _ body: (QuotaRule, CachedAccount) -> Void)
+        throws(RequestFailure)
+    {
+        guard !put.isCompactionMark else { return }
+        try storing { () throws(StorageError) in
+            try put.key.withUnsafeBytes { (key) throws(StorageError) in
+                var next = quotas.accounts.innermostRule(of: key)
+                while let rule = next {
+                    next = rule.outer
+                    guard rule.isCounted else { continue }
+                    body(rule.limits, try quotas.accounts.account(of: key, in: rule))
+                }
+            }
+        }
+    }
+}

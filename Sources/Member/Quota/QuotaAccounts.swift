@@ -1,0 +1,132 @@
+// QuotaAccounts.swift: finds the rules and accounts of a key, and caches the accounts.
+// Belongs here: the lookup and the write-back cache. Never here: which changes are counted (QuotaLedger.swift).
+
+internal import Etcd
+internal import Storage
+
+/// A rule, with the progress of its count.
+final class CountedRule {
+    var limits: QuotaRule
+    let id: Int64
+    /// The first packed revision that is not counted; `.max` once changes are counted as they are made.
+    var cursor: Int64
+    /// The next rule whose prefix covers this one's.
+    fileprivate(set) var outer: CountedRule?
+    /// The account of the rule's own prefix, which needs no hashing, and those of its children.
+    fileprivate var own: CachedAccount?
+    fileprivate var children: [Bytes: CachedAccount] = [:]
+
+    init(_ limits: QuotaRule, id: Int64, cursor: Int64) {
+        (self.limits, self.id, self.cursor) = (limits, id, cursor)
+    }
+
+    var isCounted: Bool { cursor == .max }
+}
+
+final class CachedAccount {
+    let ruleID: Int64
+    fileprivate(set) var usage: QuotaAccount
+    fileprivate var isDirty = false
+
+    fileprivate init(ruleID: Int64, usage: QuotaAccount) {
+        (self.ruleID, self.usage) = (ruleID, usage)
+    }
+}
+
+/// The rules and their accounts on one connection.
+final class QuotaAccounts {
+    /// About 1 MiB with ordinary prefixes.
+    private static let cachedMax = 4096
+
+    let table: QuotaTable
+    /// Ordered by prefix.
+    private(set) var rules: [CountedRule] = []
+    /// The accounts that differ from their rows, in the order of their first change.
+    private var dirty: [CachedAccount] = []
+    /// The number of accounts that were read from the table since the cache was last emptied.
+    private(set) var cachedCount = 0
+
+    init(connection: Connection) throws(StorageError) {
+        table = try QuotaTable(connection: connection)
+    }
+
+    var isCacheFull: Bool { cachedCount >= Self.cachedMax }
+
+    func setRules(_ unordered: [CountedRule]) {
+        rules = unordered.sorted {
+            ($0.limits.prefix, $0.limits.isPerChild ? 1 : 0)
+                < ($1.limits.prefix, $1.limits.isPerChild ? 1 : 0)
+        }
+        for (previous, rule) in zip([nil] + rules.map(Optional.some), rules) {
+            rule.outer = rule.limits.prefix.withUnsafeBytes { Self.first(from: previous, of: $0) }
+        }
+    }
+
+    /// The rule with the longest prefix of the key; `outer` leads to all other rules that cover it.
+    func innermostRule(of key: UnsafeRawBufferPointer) -> CountedRule? {
+        var (low, high) = (0, rules.count)
+        while low < high {
+            let middle = (low + high) / 2
+            let isAfter = rules[middle].limits.prefix.withUnsafeBytes { Bytes.order($0, key) > 0 }
+            if isAfter { high = middle } else { low = middle + 1 }
+        }
+        // Every prefix of the key is also a prefix of the last rule that does not sort after it.
+        return low > 0 ? Self.first(from: rules[low - 1], of: key) : nil
+    }
+
+    private static func first(from start: CountedRule?, of key: UnsafeRawBufferPointer)
+        -> CountedRule?
+    {
+        var candidate = start
+        while let rule = candidate, !rule.limits.covers(key) { candidate = rule.outer }
+        return candidate
+    }
+
+    /// The account of a key that the rule covers.
+    func account(of key: UnsafeRawBufferPointer, in rule: CountedRule) throws(StorageError)
+        -> CachedAccount
+    {
+        let length = rule.limits.accountLength(of: key)
+        let isOwn = length == rule.limits.prefix.count
+        if isOwn, let own = rule.own { return own }
+        let name = UnsafeRawBufferPointer(rebasing: key[..<length])
+        let prefix = Bytes(Array(name))
+        if let child = rule.children[prefix] { return child }
+        var usage = QuotaAccount.with { $0.prefix = prefix }
+        (usage.bytes, usage.keys, usage.baseline) = try table.usage(rule: rule.id, prefix: name)
+        let account = CachedAccount(ruleID: rule.id, usage: usage)
+        if isOwn { rule.own = account } else { rule.children[prefix] = account }
+        cachedCount += 1
+        return account
+    }
+
+    func change(_ account: CachedAccount, _ body: (inout QuotaAccount) -> Void) {
+        body(&account.usage)
+        guard !account.isDirty else { return }
+        account.isDirty = true
+        dirty.append(account)
+    }
+
+    /// The prefixes among which a rule's fullest accounts are, possibly with duplicates.
+    func candidates(for rule: CountedRule, count: Int) throws(StorageError) -> [Bytes] {
+        guard rule.limits.isPerChild else { return [rule.limits.prefix] }
+        return try table.largest(rule: rule.id, count: count).map { Bytes($0) }
+            + dirty.filter { $0.ruleID == rule.id }.map(\.usage.prefix)
+    }
+
+    /// Stores the changed accounts, and empties a full cache.
+    func writeBack() throws(StorageError) {
+        for account in dirty {
+            let usage = account.usage
+            try usage.prefix.withUnsafeBytes { (prefix) throws(StorageError) in
+                try table.set(
+                    (usage.bytes, usage.keys, usage.baseline), rule: account.ruleID, prefix: prefix)
+            }
+            account.isDirty = false
+        }
+        dirty = []
+        guard isCacheFull else { return }
+        for rule in rules { (rule.own, rule.children) = (nil, [:]) }
+        cachedCount = 0
+    }
+}

@@ -1,0 +1,100 @@
+// QuotaRecord.swift: the quota rules and the progress of their counts, as the table `meta` stores them.
+// Belongs here: these two rows, and the bit that vouches for them. Never here: counting (QuotaLedger.swift).
+// Source: Documentation/internals/Formats.md, "Quotas by prefix".
+
+package import Bolt
+package import Etcd
+package import Storage
+
+/// The rules, ordered by prefix; a snapshot in etcd's format carries them too.
+package struct QuotaRules: FieldMessage {
+    /// The key in the bucket "meta" of etcd's format, where etcd ignores it.
+    static let boltKey = Array("martletQuotaRules".utf8)
+
+    var rules: [QuotaRule] = []
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &rules)
+    }
+
+    package func write(on connection: Connection) throws(StorageError) {
+        let meta = MetaTable(connection: connection)
+        try rules.isEmpty ? meta.remove(.quotaRules) : meta.set(.quotaRules, to: encoded())
+    }
+}
+
+extension QuotaRules {
+    /// Reads the rules of a snapshot in etcd's format; one that etcd made has none.
+    package init(_ bolt: BoltDatabase) throws(BoltError) {
+        guard let cursor = try bolt.bucket("meta") else { return }
+        while try cursor.next() {
+            guard cursor.key.elementsEqual(Self.boltKey) else { continue }
+            guard let stored = Self(valid: Array(cursor.value)),
+                stored.rules.allSatisfy({ $0.fault == nil })
+            else {
+                throw .corrupt(page: cursor.pageNumber, reason: "the quota rules are not valid")
+            }
+            self = stored
+        }
+    }
+}
+
+/// Which changes the table `quota_usage` has counted.
+struct QuotaProgress: FieldMessage {
+    struct Rule: FieldMessage {
+        /// Identifies the rule's rows; a rule that must be counted again gets a new ID.
+        var id: Int64 = 0
+        /// The first packed revision that is not counted; `.max` for a rule that has reached `end`.
+        var cursor: Int64 = 0
+
+        static var empty: Self { Self() }
+
+        mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+            try fields.field(1, &id)
+            try fields.field(2, &cursor)
+        }
+    }
+
+    /// In the order of `QuotaRules`.
+    var rules: [Rule] = []
+    /// The packed revision after the newest counted change.
+    var end: Int64 = 0
+    var lastID: Int64 = 0
+    /// Whether rows with an ID that no rule has may be left.
+    var hasObsoleteRows = false
+
+    static var empty: Self { Self() }
+
+    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(1, &rules)
+        try fields.field(2, &end)
+        try fields.field(3, &lastID)
+        try fields.field(4, &hasObsoleteRows)
+    }
+}
+
+extension MetaTable {
+    /// Decodes a row; a missing one is the empty message.
+    func message<Message: FieldMessage>(_ name: Name) throws(StorageError) -> Message {
+        guard let message = Message(valid: try bytes(name) ?? []) else {
+            throw .incompatible(file: "db", found: "a row \(name.rawValue) that cannot be decoded")
+        }
+        return message
+    }
+}
+
+extension StateHeader {
+    /// The bit of `spare` that would stand for the alarm type NONE, and that no release reads as an alarm.
+    private static let quotaBit: Int64 = 1
+
+    /// Whether the writer of this state kept the usage of the quota rules up to date.
+    ///
+    /// Older releases and offline commands derive each header from the tables, and so clear the bit.
+    var hasQuotaCounts: Bool {
+        get { spare & Self.quotaBit != 0 }
+        set { spare = spare & ~Self.quotaBit | (newValue ? Self.quotaBit : 0) }
+    }
+}

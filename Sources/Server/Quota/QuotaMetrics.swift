@@ -1,0 +1,146 @@
+// QuotaMetrics.swift: the metrics, report and log lines of the quota rules.
+// Belongs here: reading the usage, and remembering refusals. Never here: counting (Member/Quota), findings.
+
+internal import Diagnostics
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import Query
+internal import Raft
+internal import Storage
+internal import Synchronization
+
+/// The usage of the quota rules as this member last read it, and the writes that it refused as leader; thread-safe.
+final class QuotaMetrics: Sendable {
+    private struct Refusals {
+        var latest: QuotaRefusal
+        var time: Tick
+        var loggedAt: Tick
+    }
+
+    private struct State {
+        /// Weak, so that the metrics never keep the pages of a stopped node.
+        weak var pages: PageStore?
+        var status: SharedStatus?
+        var readIndex: LogIndex?
+        var usage: [QuotaUsage] = []
+        var refusals: [Refusals] = []
+    }
+
+    /// Metrics and reports need no login, so they name only a rule's fullest children, and only from half its limit.
+    private static let childrenMax = 5
+    private static let childShareMin = 0.5
+    /// For how long a refusal is reported, and how often the refusals of one prefix are logged.
+    private static let refusalMilliseconds: UInt64 = 60_000
+    private static let refusingPrefixesMax = 16
+
+    private let state = Mutex(State())
+    private let refusalCounts = LabeledCounter(["prefix"])
+
+    func register(_ registry: inout MetricRegistry) {
+        var family = MetricFamily(
+            name: "martlet_prefix_quota_usage_ratio",
+            help: "The share that a prefix uses of a quota rule's limit on bytes or keys.",
+            kind: .gauge, series: [])
+        family.dynamic = { [self] in
+            report.limits.map { limit in
+                let labels = [
+                    ("prefix", limit.prefix), ("resource", limit.resource), ("rule", limit.rule),
+                ]
+                return (MetricLabels(labels), .computed { limit.share })
+            }
+        }
+        registry.add(family)
+        registry.add(
+            "martlet_prefix_quota_refusals_total",
+            "Writes that this member refused as leader because of a quota rule.", refusalCounts)
+    }
+
+    func bind(_ pages: PageStore, _ status: SharedStatus) {
+        state.withLock { ($0.pages, $0.status) = (pages, status) }
+    }
+
+    /// Reads the usage if the store has changed; after an error, the last reading stays.
+    func refresh() {
+        let (pages, status, readIndex) = state.withLock { ($0.pages, $0.status, $0.readIndex) }
+        guard let pages, let status, status.incarnation != 0, case let index = status.applied,
+            index != readIndex
+        else { return }
+        do throws(StorageError) {
+            let usage = try LoopStore(pages: pages) { _ in }.read {
+                (keys, view) throws(StorageError) in
+                try QuotaUsage.list(on: keys.connection, in: view, accountsMax: Self.childrenMax)
+            }
+            state.withLock { ($0.usage, $0.readIndex) = (usage, index) }
+        } catch {
+            // The replica and the readers of clients report a failing store.
+        }
+    }
+
+    var report: QuotaReport {
+        let (usage, refusals, index) = state.withLock { ($0.usage, $0.refusals, $0.readIndex) }
+        let now = MonotonicClock.now
+        return .with { report in
+            (report.index, report.ruleCount) = (index?.rawValue ?? 0, Int64(usage.count))
+            for usage in usage {
+                let rule = usage.rule
+                for account in usage.accounts
+                where !rule.isPerChild || rule.share(of: account) >= Self.childShareMin {
+                    report.limits += QuotaResource.allCases.compactMap {
+                        Self.limit($0, rule, account)
+                    }
+                }
+            }
+            // A refusal is no longer of interest once its rule has been changed or removed.
+            report.refusals = refusals.filter { refusals in
+                now.since(refusals.time) < Self.refusalMilliseconds
+                    && usage.contains { $0.rule == refusals.latest.rule }
+            }.compactMap { Self.limit($0.latest.resource, $0.latest.rule, $0.latest.account) }
+        }
+    }
+
+    /// Counts a refusal, and logs it unless its prefix was logged recently.
+    func note(_ refusal: QuotaRefusal, _ logger: Logger) {
+        let now = MonotonicClock.now
+        guard let limit = Self.limit(refusal.resource, refusal.rule, refusal.account) else {
+            return
+        }
+        refusalCounts.counter([limit.prefix]).increment()
+        let isLogged = state.withLock { state in
+            state.refusals.removeAll { now.since($0.time) >= Self.refusalMilliseconds }
+            let index = state.refusals.firstIndex {
+                $0.latest.account.prefix == refusal.account.prefix
+            }
+            guard let index else {
+                guard state.refusals.count < Self.refusingPrefixesMax else { return false }
+                state.refusals.append(Refusals(latest: refusal, time: now, loggedAt: now))
+                return true
+            }
+            let loggedAt = state.refusals[index].loggedAt
+            let isDue = now.since(loggedAt) >= Self.refusalMilliseconds
+            state.refusals[index] = Refusals(
+                latest: refusal, time: now, loggedAt: isDue ? now : loggedAt)
+            return isDue
+        }
+        guard isLogged else { return }
+        logger.warning(
+            "a prefix has reached its quota: writes to it are refused",
+            metadata: [
+                "prefix": "\(limit.prefix)", "rule": "\(limit.rule)",
+                "resource": "\(limit.resource)",
+                "used": "\(limit.used)", "limit": "\(limit.limit)",
+            ])
+    }
+
+    private static func limit(_ resource: QuotaResource, _ rule: QuotaRule, _ account: QuotaAccount)
+        -> QuotaReport.Limit?
+    {
+        rule.usage(of: resource, in: account).map { used, limit in
+            .with {
+                ($0.prefix, $0.rule) = (account.prefix.readableText, rule.scopeText)
+                ($0.resource, $0.used, $0.limit) = (resource.rawValue, used, limit)
+            }
+        }
+    }
+}

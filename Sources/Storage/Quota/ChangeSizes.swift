@@ -1,0 +1,52 @@
+// ChangeSizes.swift: reads the keys and value sizes of stored changes, without decoding their values.
+// Belongs here: these queries of the table `log`. Never here: what is counted (Member/Quota).
+
+/// Reads changes on the writer's or a reader's connection.
+package struct ChangeSizes {
+    /// A row of `log`; its key is valid only during the call that receives it.
+    package struct Change {
+        package let revision: Int64
+        /// The revision of the key's previous change, which may have been compacted; 0 if there is none.
+        package let previous: Int64
+        /// False for a deletion.
+        package let isLive: Bool
+        package let key: UnsafeRawBufferPointer
+        package let valueBytes: Int
+
+        fileprivate init(_ row: Statement) {
+            (revision, previous) = (row.integer(0), row.integer(1))
+            isLive = row.integer(2) > Schema.versionBias
+            (key, valueBytes) = (row.bytes(3), row.valueByteCount(4))
+        }
+    }
+
+    private let one: Statement
+    private let ascending: Statement
+
+    package init(connection: Connection) {
+        let select = "SELECT rev, prev, ver, key, \(ValueReference.sizeColumn("val")) FROM log"
+        one = connection.statement("\(select) WHERE rev = ?")
+        ascending = connection.statement("\(select) WHERE rev >= ? ORDER BY rev")
+    }
+
+    /// Passes the change with this packed revision to `body`; returns nil if it is not stored.
+    package func with<Result>(
+        changeAt revision: Int64, _ body: (Change) throws(StorageError) -> Result
+    ) throws(StorageError) -> Result? {
+        defer { one.reset() }
+        one.bind(1, revision)
+        return try one.step() ? body(Change(one)) : nil
+    }
+
+    /// Passes the changes from a packed revision on to `body` until it returns false; returns whether none is left.
+    package func scan(from revision: Int64, _ body: (Change) throws(StorageError) -> Bool)
+        throws(StorageError) -> Bool
+    {
+        defer { ascending.reset() }
+        ascending.bind(1, revision)
+        while try ascending.step() {
+            guard try body(Change(ascending)) else { return try !ascending.step() }
+        }
+        return true
+    }
+}
