@@ -25,6 +25,8 @@ final class ClusterClient {
 
     init(_ endpoints: EndpointFlags) { self.endpoints = endpoints }
 
+    var endpointCount: Int { endpoints.urls.count }
+
     private var currentURL: EndpointURL { endpoints.urls[position % endpoints.urls.count] }
 
     /// Makes a call, and converts any failure to a `CommandError`.

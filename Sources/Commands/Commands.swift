@@ -9,7 +9,7 @@ extension Command {
         [
             StatusCommand.command, TopCommand.command, ShellCommand.command, CheckCommand.command,
             InitCommand.command,
-        ] + MembersCommand.all + CertCommand.all + [
+        ] + MembersCommand.all + CertCommand.all + QuotaCommands.all + [
             SnapshotSaveCommand.command, SnapshotStatusCommand.command,
             RestoreCommand.command,
         ] + BackupCommands.all + ClusterArchiveCommands.all + [

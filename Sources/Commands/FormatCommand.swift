@@ -33,8 +33,7 @@ enum FormatCommand {
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
         let wanted = try version(in: flags.files)
-        let endpoints = try EndpointFlags(flags)
-        let cluster = (client: ClusterClient(endpoints), endpointCount: endpoints.urls.count)
+        let cluster = ClusterClient(try EndpointFlags(flags))
         guard var response = try requestFormat(wanted, cluster) else {
             let reason =
                 "the leader or this endpoint runs Martlet 0.5.0 or earlier, or is not Martlet"
@@ -87,17 +86,17 @@ enum FormatCommand {
 
     /// Sends the request to the first endpoint that implements it; nil if none does, or if the leader does not.
     private static func requestFormat(
-        _ version: UInt64, _ cluster: (client: ClusterClient, endpointCount: Int)
+        _ version: UInt64, _ cluster: ClusterClient
     ) throws(CommandError) -> FormatResponse? {
         let request = FormatRequest.with { $0.version = version }.encoded()
         return try EndpointFlags.withClientErrors { () throws(ClientError) -> FormatResponse? in
             for _ in 0..<cluster.endpointCount {
                 do throws(ClientError) {
-                    return try cluster.client.attempt(.format, request)
+                    return try cluster.attempt(.format, request)
                 } catch .refused(EtcdError.leaseNotFound.status) {
                     return nil
                 } catch .refused(let status) where status.code == .unimplemented {
-                    cluster.client.skipMember()
+                    cluster.skipMember()
                 } catch .refused(EtcdError.permissionDenied.status) {
                     throw .protocolError(
                         reason: "etcdserver: permission denied: the role root is needed")
@@ -105,7 +104,7 @@ enum FormatCommand {
             }
             // An older member may have been cut off from a format 2 cluster. Rule that out with a linearizable read.
             let probe = RangeRequest.with { ($0.key, $0.countOnly) = (Bytes([0]), true) }
-            let _: ReceivedHeaderResponse = try cluster.client.attempt(.range, probe.encoded())
+            let _: ReceivedHeaderResponse = try cluster.attempt(.range, probe.encoded())
             return nil
         }
     }

@@ -105,7 +105,7 @@ struct UndoCommand {
         plan.header.clusterID = now.clusterID
         plan.header.label = "\(session.prefix) to revision \(past.revision)"
         try conclude(plan) { () throws(CommandError) in
-            if try confirmAndSave(plan) { try execute(plan, session.client) }
+            if try confirmAndSave(plan, session.client) { try execute(plan, session.client) }
         }
     }
 
@@ -128,7 +128,7 @@ struct UndoCommand {
         plan.header.clusterID = source.header.clusterID
         plan.header.label = "\(source.header.label), reversed"
         try conclude(plan) { () throws(CommandError) in
-            if try confirmAndSave(plan) {
+            if try confirmAndSave(plan, client) {
                 try source.markClosed()
                 try execute(plan, client)
             }
@@ -169,7 +169,7 @@ struct UndoCommand {
         plan.header.skippedCount = source.header.skippedCount
         plan.header.earlierReversal = source.header.earlierReversal
         try conclude(plan) { () throws(CommandError) in
-            if try confirmAndSave(plan) {
+            if try confirmAndSave(plan, client) {
                 try execute(plan, client)
             } else {
                 offerEarlierReversal(of: plan)
@@ -195,8 +195,14 @@ struct UndoCommand {
     }
 
     /// Asks for confirmation and saves the plan; returns false in a dry run, or if there is nothing to write.
-    private func confirmAndSave(_ plan: UndoPlan) throws(CommandError) -> Bool {
-        guard plan.header.stepCount > 0, !report.isDryRun else { return false }
+    private func confirmAndSave(_ plan: UndoPlan, _ client: ClusterClient) throws(CommandError)
+        -> Bool
+    {
+        guard plan.header.stepCount > 0 else { return false }
+        if let obstacle = try UndoQuota.obstacle(to: plan, client) {
+            throw .refused("nothing was changed: \(obstacle)")
+        }
+        guard !report.isDryRun else { return false }
         guard isConfirmed || Console.confirm("Write these changes?") else {
             throw .refused("nothing was changed: answer \"yes\", or pass --yes")
         }

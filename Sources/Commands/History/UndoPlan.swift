@@ -192,6 +192,15 @@ final class UndoPlan {
         }
     }
 
+    /// Calls `body` for each step that is not a deletion.
+    func forEachPut(_ body: (UndoStep) -> Void) throws(CommandError) {
+        try storing { () throws(StorageError) in
+            let rows = connection.statement(
+                "SELECT checksum, message FROM step WHERE rank < \(Self.deletionRank)")
+            while try rows.step() { body(try decode(rows)) }
+        }
+    }
+
     /// A statement whose third parameter is the step's key.
     private func statement(_ text: String, for step: UndoStep) -> Statement {
         let statement = connection.statement(text)

@@ -36,6 +36,7 @@ struct ClusterUsage {
     /// Rows with `prefixColumns` and `clientColumns`.
     private(set) var prefixes: [[QueryValue]] = []
     private(set) var clients: [[QueryValue]] = []
+    private(set) var quotas = QuotaListing([])
 
     init(_ session: ShellSession) {
         (endpoints, timeout, isLocal) = (
@@ -67,11 +68,23 @@ struct ClusterUsage {
         clients = Array(Self.sum(usable.flatMap(\.clients)).prefix(lines))
         // Without a leader, or on a learner, the local state is all that can be shown.
         let readsLocally = isLocal || newest.status.leader == 0 || newest.members.isEmpty
-        prefixes = try MemberConnection(endpoints.only(newest.url), timeout: timeout, token: token)
-            .rows(
-                "SELECT * FROM prefixes ORDER BY bytes DESC LIMIT \(lines)", isLocal: readsLocally
-            )
-            .filter { $0.count == Self.prefixColumns.count }
+        let connection = MemberConnection(
+            endpoints.only(newest.url), timeout: timeout, token: token)
+        prefixes = try connection.rows(
+            "SELECT * FROM prefixes ORDER BY bytes DESC LIMIT \(lines)", isLocal: readsLocally
+        )
+        .filter { $0.count == Self.prefixColumns.count }
+        quotas = QuotaListing(readsLocally ? [] : Self.quotaUsage(connection, lines: lines))
+    }
+
+    private static func quotaUsage(_ connection: MemberConnection, lines: Int) -> [QuotaUsage] {
+        do throws(CommandError) {
+            let request = QuotaRequest.with { $0.accountsMax = Int64(lines) }
+            return (try connection.call(.quota, request) as QuotaResponse).usage
+        } catch {
+            // This member or the leader may run an older release; the other tables are still of use.
+            return []
+        }
     }
 
     private func queryAll() -> [Reading] {

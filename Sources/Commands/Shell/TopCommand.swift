@@ -13,9 +13,9 @@ enum TopCommand {
         spec: CommandSpec(
             usage: "top", purpose: "show the largest prefixes and the busiest clients",
             summary: """
-                Shows the largest key prefixes with their writes per second, and the clients of all members with the
-                most requests in the last minute. On a terminal it refreshes until you press q, and keeps going when
-                a member fails. Otherwise, or with --format, it prints once.
+                Shows the largest key prefixes with their writes per second, the clients of all members with the
+                most requests in the last minute, and the usage of any quota rules. On a terminal it refreshes until
+                you press q, and keeps going when a member fails. Otherwise, or with --format, it prints once.
                 """,
             fileCount: 0,
             flags: [
@@ -83,14 +83,19 @@ enum TopCommand {
         ]
         return header.map(RowText.line)
             + tables.flatMap { [""] + TextTable.lines($0, widthMax: Terminal.width ?? .max) }
+            + (usage.quotas.isEmpty
+                ? [] : [""] + usage.quotas.lines(widthMax: Terminal.width ?? .max))
     }
 
-    /// One JSON document, or two CSV tables with an empty line between them.
+    /// One JSON document, or CSV tables with an empty line between them.
     private static func write(_ usage: ClusterUsage, as format: RowFormat) {
-        let tables = [
+        var tables = [
             (before: "{\"prefixes\": ", columns: ClusterUsage.prefixColumns, rows: usage.prefixes),
             (before: ", \"clients\": ", columns: ClusterUsage.clientColumns, rows: usage.clients),
         ]
+        if !usage.quotas.isEmpty {
+            tables.append((", \"quotas\": ", QuotaListing.columns, usage.quotas.rows))
+        }
         for (index, table) in tables.enumerated() {
             Console.write(Array((format == .json ? table.before : index > 0 ? "\n" : "").utf8))
             var text = RowText(format)

@@ -1,0 +1,127 @@
+// QuotaCommands.swift: `martlet quota set`, `list` and `remove`.
+// Belongs here: flags and messages. Never here: the table (QuotaListing.swift), what a rule allows (Etcd).
+
+internal import Etcd
+internal import Formatting
+internal import Glibc
+internal import Offline
+internal import Server
+
+enum QuotaCommands {
+    private static let eachChild = CommandFlag(
+        "each-child", default: "false",
+        "The rule limits each child of PREFIX separately; a child ends at the next \"/\".")
+    private static let connecting =
+        "Flags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS."
+
+    static let all = [
+        Command(
+            words: ["quota", "set"],
+            spec: CommandSpec(
+                usage: "quota set PREFIX", purpose: "limit the bytes or keys under a prefix",
+                summary: """
+                    Limits the keys under PREFIX, on a running cluster. A write that would exceed a limit fails with
+                    "database space exceeded", and other prefixes are not affected. Bytes include the history until it
+                    is compacted. Setting a rule again replaces both of its limits.
+                    \(connecting)
+                    """,
+                fileCount: 1,
+                flags: [
+                    CommandFlag(
+                        "bytes", default: "",
+                        "Maximum size, such as 500MB, 2GiB, or 25% of the present --quota-backend-bytes."
+                    ),
+                    CommandFlag("keys", default: "", "Maximum number of keys."), eachChild,
+                ] + EndpointFlags.all),
+            run: set),
+        Command(
+            words: ["quota", "list"],
+            spec: CommandSpec(
+                usage: "quota list", purpose: "show the quota rules and their usage",
+                summary:
+                    "Shows each quota rule, and the usage of the prefixes that it limits.\n\(connecting)",
+                fileCount: 0,
+                flags: [
+                    CommandFlag(
+                        "lines", default: "10",
+                        "Number of children to show for each rule, the fullest first."),
+                    OutputFormat.flag,
+                ] + EndpointFlags.all),
+            run: list),
+        Command(
+            words: ["quota", "remove"],
+            spec: CommandSpec(
+                usage: "quota remove PREFIX", purpose: "remove a quota rule",
+                summary: "Removes the quota rule of PREFIX. No key is changed.\n\(connecting)",
+                fileCount: 1, flags: [eachChild] + EndpointFlags.all),
+            run: remove),
+    ]
+
+    /// `set` waits about three seconds for the count, to show the usage.
+    private static let pollsMax = 30
+    private static let pauseMicroseconds: UInt32 = 100_000
+    private static let childrenShown: Int64 = 5
+
+    private static func set(_ flags: CommandFlags) throws(CommandError) {
+        var rule = try scope(flags)
+        let size = flags.isGiven("bytes") ? try QuotaSize(flags.text("bytes")) : nil
+        guard size != nil || flags.isGiven("keys") else {
+            throw .usage("give --bytes, --keys or both")
+        }
+        if flags.isGiven("keys") {
+            rule.keysMax = try flags.integer("keys", in: 1...QuotaRule.limitMax)
+        }
+        let client = try QuotaClient(flags)
+        if let size { rule.bytesMax = try size.bytes(ofStore: client.call(.empty).storeQuotaBytes) }
+        if let fault = rule.fault { throw .usage(fault) }
+        var request = QuotaRequest.with {
+            ($0.action, $0.rule, $0.accountsMax) = (.set, rule, childrenShown)
+        }
+        var response = try client.call(request)
+        guard response.refusal.isEmpty else { throw .refused(RowText.line(response.refusal)) }
+        func usage() -> [QuotaUsage] { response.usage.filter { $0.rule.hasScope(of: rule) } }
+        request.action = .list
+        for _ in 0..<pollsMax where usage().contains(where: \.isCounting) {
+            usleep(pauseMicroseconds)
+            response = try client.call(request)
+        }
+        Console.printLine(QuotaListing(usage()).lines().joined(separator: "\n"))
+    }
+
+    private static func list(_ flags: CommandFlags) throws(CommandError) {
+        let format = try OutputFormat(flags)
+        let lines = try flags.integer("lines", in: 1...1000)
+        let usage = try QuotaClient(flags).call(.with { $0.accountsMax = lines }).usage
+        guard !format.isJSON else {
+            return try format.finish([("rules", QuotaListing(usage).json)])
+        }
+        Console.printLine(
+            usage.isEmpty
+                ? "There are no quota rules." : QuotaListing(usage).lines().joined(separator: "\n"))
+    }
+
+    private static func remove(_ flags: CommandFlags) throws(CommandError) {
+        let (scope, client) = (try scope(flags), try QuotaClient(flags))
+        // Look first, because the removal may be sent twice and so cannot tell whether the rule existed.
+        let rules = try client.call(.empty).usage.map(\.rule)
+        guard rules.contains(where: scope.hasScope) else {
+            let other = scope.isPerChild ? "omit --each-child" : "add --each-child"
+            throw .refused(
+                "there is no rule \(scope.scopeText): "
+                    + (rules.contains { $0.prefix == scope.prefix }
+                        ? other : "see \"martlet quota list\""))
+        }
+        _ = try client.call(.with { ($0.action, $0.rule) = (.remove, scope) })
+        Console.printLine("Removed the rule \(scope.scopeText)")
+    }
+
+    /// Reads the prefix; "PREFIX/*", as the commands print such a rule, implies --each-child.
+    private static func scope(_ flags: CommandFlags) throws(CommandError) -> QuotaRule {
+        let (text, isPerChild) = (flags.files[0], try flags.boolean(eachChild.name))
+        let hasStar = text.hasSuffix("/*")
+        return .with {
+            $0.prefix = Bytes(hasStar ? String(text.dropLast()) : text)
+            $0.isPerChild = isPerChild || hasStar
+        }
+    }
+}

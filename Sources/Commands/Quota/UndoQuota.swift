@@ -1,0 +1,90 @@
+// UndoQuota.swift: checks before an undo whether its writes fit the quota rules.
+// Belongs here: adding up a plan's puts by account. Never here: what a rule allows (Etcd), the plan (UndoPlan.swift).
+
+internal import Etcd
+internal import Formatting
+internal import Offline
+internal import Server
+internal import Transport
+
+enum UndoQuota {
+    /// The accounts per request, whose prefixes must fit the 64 KiB of a request.
+    private static let accountsPerRequestMax = 64
+
+    /// Why the plan would not fit; nil if it would, or if the caller cannot list the rules.
+    static func obstacle(to plan: UndoPlan, _ cluster: ClusterClient) throws(CommandError)
+        -> String?
+    {
+        let rules = try usage(.empty, cluster).map(\.rule)
+        guard !rules.isEmpty else { return nil }
+        for (rule, demands) in zip(rules, try demands(of: plan, in: rules)) {
+            var prefixes = demands.keys.sorted()[...]
+            while !prefixes.isEmpty {
+                let request = QuotaRequest.with {
+                    $0.keys = Array(prefixes.prefix(accountsPerRequestMax))
+                }
+                prefixes = prefixes.dropFirst(accountsPerRequestMax)
+                for account in try usage(request, cluster).first(where: { $0.rule == rule })?
+                    .accounts ?? []
+                {
+                    guard let demand = demands[account.prefix],
+                        let excess = excess(demand, account, rule)
+                    else { continue }
+                    return
+                        "the undo would not fit the quota rule \(rule.scopeText): \(account.prefix.readableText) "
+                        + "\(excess). Raise the limit with \"martlet quota set\" first; a compaction would remove "
+                        + "the history that the undo needs"
+                }
+            }
+        }
+        return nil
+    }
+
+    private static func demands(of plan: UndoPlan, in rules: [QuotaRule]) throws(CommandError)
+        -> [[Bytes: QuotaDemand]]
+    {
+        var demands = rules.map { _ in [Bytes: QuotaDemand]() }
+        // Deletions come last in a plan, so they free nothing for its puts.
+        try plan.forEachPut { step in
+            for (index, rule) in rules.enumerated() where step.key.withUnsafeBytes(rule.covers) {
+                let prefix = step.key.withUnsafeBytes {
+                    Bytes(Array($0[..<rule.accountLength(of: $0)]))
+                }
+                demands[index][prefix, default: QuotaDemand()].addPut(
+                    key: step.key.count, value: step.value.count, former: step.previous?.value.count
+                )
+            }
+        }
+        return demands
+    }
+
+    private static func excess(_ demand: QuotaDemand, _ account: QuotaAccount, _ rule: QuotaRule)
+        -> String?
+    {
+        let (bytes, exceeded) = (
+            account.bytes + demand.bytes, rule.exceededLimit(by: demand, in: account)
+        )
+        if exceeded == .keys {
+            return "would have \(account.keys + demand.newKeys) keys, and may have \(rule.keysMax)"
+        }
+        // The undo sends many requests, and only one could cross the end of the headroom.
+        guard exceeded != nil || rule.bytesMax > 0 && bytes > rule.headroomEnd(of: account) else {
+            return nil
+        }
+        return "would have \(Units.size(bytes)), and may have \(Units.size(rule.bytesMax))"
+    }
+
+    private static func usage(_ request: QuotaRequest, _ cluster: ClusterClient)
+        throws(CommandError)
+        -> [QuotaUsage]
+    {
+        try EndpointFlags.withClientErrors { () throws(ClientError) -> [QuotaUsage] in
+            do throws(ClientError) {
+                return try QuotaClient(cluster).attempt(request)?.usage ?? []
+            } catch .refused {
+                // An undo needs no role root, and a proxy may refuse the unknown call in any way.
+                return []
+            }
+        }
+    }
+}
