@@ -114,3 +114,19 @@ tests:
         eval_time: 10m
         exp_samples:
           - {labels: '{alertname="MartletRestartBlocked", cause="storage"}', value: 1}
+  - name: one prefix is nearly full, one was just refused once, and one was refused long ago
+    interval: 1m
+    input_series:
+      - {series: 'martlet_prefix_quota_usage_ratio{job="etcd", instance="n1", prefix="/a/"}', values: 0.9x30}
+      - {series: 'martlet_prefix_quota_usage_ratio{job="etcd", instance="n2", prefix="/a/"}', values: 0.9x30}
+      - {series: 'martlet_prefix_quota_usage_ratio{job="etcd", instance="n1", prefix="/b/"}', values: 0.7x30}
+      - {series: 'martlet_prefix_quota_refusals_total{job="etcd", prefix="/b/"}', values: _x25 1x5}
+      - {series: 'martlet_prefix_quota_refusals_total{job="etcd", prefix="/c/"}', values: 9x30}
+      - {series: 'martlet_prefix_quota_refusals_total{job="etcd", prefix="/d/"}', values: 1+5x30}
+    promql_expr_test:
+      - expr: count by (alertname, prefix) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="MartletPrefixFillsUp", prefix="/a/"}', value: 1}
+          - {labels: '{alertname="MartletPrefixWritesRefused", prefix="/b/"}', value: 1}
+          - {labels: '{alertname="MartletPrefixWritesRefused", prefix="/d/"}', value: 1}

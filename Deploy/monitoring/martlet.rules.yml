@@ -52,6 +52,22 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: {{ $value | humanizePercentage }} of the quota is used on {{ $labels.instance }}"
           advice: Writes are rejected once the quota is reached. Compact or raise the quota; see Troubleshooting.md, "Database quota exceeded".
+      - alert: MartletPrefixFillsUp
+        expr: max by (job, prefix, resource) (martlet_prefix_quota_usage_ratio) > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.prefix }} uses {{ $value | humanizePercentage }} of its quota of {{ $labels.resource }}"
+          advice: Writes to this prefix are rejected once its quota is reached. See Quotas.md, "Free a full prefix".
+      - alert: MartletPrefixWritesRefused
+        # A series begins with its first refusals, which increase() cannot see.
+        expr: >-
+          sum by (job, prefix) (increase(martlet_prefix_quota_refusals_total[10m]) > 0
+          or (martlet_prefix_quota_refusals_total unless last_over_time(martlet_prefix_quota_refusals_total[1h] offset 10m)))
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: writes to {{ $labels.prefix }} are refused by its quota"
+          advice: Other prefixes are not affected. See Quotas.md, "Free a full prefix".
       - alert: MartletDatabaseDamaged
         expr: martlet_database_damaged == 1
         for: 30m
