@@ -33,7 +33,7 @@ import Testing
             Set(root) == [
                 .compact, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .defragment,
                 .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .query, .format, .archive,
-                .scale, .bundle, .standby, .authEnable,
+                .scale, .bundle, .standby, .quota, .authEnable,
                 .authDisable,
                 .userAdd,
                 .userList, .userDelete, .userChangePassword, .userGrantRole, .userRevokeRole,

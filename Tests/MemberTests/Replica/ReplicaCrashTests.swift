@@ -271,7 +271,8 @@ extension ReplicaEvent {
             true
         case .becameLeader, .leaderChanged, .membersChanged, .corrupt, .repaired, .logCorrupt,
             .otherIncarnation, .logWentBackwards, .removed,
-            .transferringLeadership, .readable, .compacted, .quotaNear, .quotaReached, .format:
+            .transferringLeadership, .readable, .compacted, .quotaNear, .quotaReached, .format,
+            .quotaRuleReached:
             false
         }
     }

@@ -1,0 +1,122 @@
+// QuotaLedgerTests.swift: the counts of quota rules at sizes that the simulator's worlds do not reach.
+// Belongs here: many rules, many children, and the cost of a step. Never here: faults (the simulator), what clients and
+// operators see (test_quota.py).
+
+import Raft
+import Testing
+
+@testable import Etcd
+@testable import Member
+@testable import MemberTestSupport
+@testable import Storage
+
+@Suite struct QuotaLedgerTests {
+    private let rig: ExecutorRig
+    private var ledger: QuotaLedger { rig.executor.quotas }
+
+    init() throws { rig = try ExecutorRig() }
+
+    private func rule(_ prefix: Bytes, perChild: Bool = false) -> QuotaRule {
+        .with { ($0.prefix, $0.isPerChild, $0.keysMax) = (prefix, perChild, 100_000) }
+    }
+
+    private func put(_ key: String) throws {
+        try rig.run(.put(.with { $0.key = Bytes(key) }))
+    }
+
+    /// Runs the background work to its end, and returns the number of steps.
+    @discardableResult
+    private func finish(between: () throws -> Void = {}) throws -> Int {
+        var steps = 0
+        while ledger.hasWork {
+            try ledger.step(limit: 100, pageLoadsMax: .max / 2)
+            try ledger.endBatch()
+            try between()
+            steps += 1
+        }
+        return steps
+    }
+
+    private func stored(_ sum: String) throws -> Int64? {
+        try rig.connection.integer("SELECT \(sum) FROM quota_usage")
+    }
+
+    @Test("the lookup finds exactly the rules that cover a key, however they nest")
+    func lookup() throws {
+        var random = SeededGenerator(seed: 1)
+        func word() -> Bytes {
+            let letters: [UInt8] = [0, 47, 255]
+            return Bytes((0...random.next() % 5).map { _ in letters[Int(random.next() % 3)] })
+        }
+        for _ in 0..<60 { try ledger.set(rule(word(), perChild: random.next() % 2 == 0)) }
+        for _ in 0..<500 {
+            let key = word()
+            let first = key.withUnsafeBytes(ledger.accounts.innermostRule)
+            let found = first.map { sequence(first: $0, next: \.outer).map(\.id) } ?? []
+            let covering = ledger.accounts.rules.filter {
+                key.array.starts(with: $0.limits.prefix.array)
+            }
+            #expect(found.sorted() == covering.map(\.id).sorted())
+        }
+    }
+
+    @Test(
+        "a rule with more children than the cache holds is counted and removed in steps, beside writes"
+    )
+    func manyChildren() throws {
+        for number in 0..<5000 { try put("/t/\(number)/key") }
+        try ledger.set(rule("/t/", perChild: true))
+        var added = 0
+        let steps = try finish {
+            added += 1
+            try put("/t/7/\(added)")
+            #expect(ledger.accounts.cachedCount <= 4096)
+        }
+        #expect(steps >= 50)
+        let fullest = try #require(try ledger.fullest(1).first?.accounts.first)
+        #expect(fullest.prefix == "/t/7/" && fullest.keys == added + 1)
+
+        try rig.run(.deleteRange(.with { ($0.key, $0.rangeEnd) = ("/t/", "/t0") }))
+        #expect(ledger.accounts.cachedCount <= 4096)
+        try ledger.endBatch()
+        #expect(try stored("sum(keys)") == 0)
+        #expect(
+            try stored("sum(bytes)")
+                == rig.connection.integer("SELECT sum(length(key) + 64) FROM log"))
+
+        try ledger.remove(rule("/t/", perChild: true))
+        #expect(try finish() >= 50)
+        #expect(try stored("count(*)") == 0)
+        #expect(
+            try rig.connection.integer("SELECT count(*) FROM meta WHERE name LIKE 'quota%'") == 0)
+    }
+
+    @Test("a few puts change no stored count, and a new ledger still has them")
+    func unstoredChanges() throws {
+        try ledger.set(rule("/t/"))
+        try put("/t/first")
+        try finish()
+        for number in 0..<10 { try put("/t/\(number)") }
+        try ledger.endBatch()
+        #expect(try stored("keys") == 1)
+        let next = try QuotaLedger(connection: rig.connection, isTrusted: true)
+        #expect(try next.fullest(1) == ledger.fullest(1))
+        #expect(try next.fullest(1).first?.accounts.first?.keys == 11)
+        #expect(
+            try QuotaLedger(connection: rig.connection, isTrusted: false).fullest(1).first?
+                .isCounting == true)
+    }
+
+    @Test("a rule beyond the maximum is refused, but an existing one can be changed")
+    func ruleCount() throws {
+        func set(_ number: Int) throws -> String {
+            let request = QuotaRequest.with {
+                ($0.action, $0.rule) = (.set, rule(Bytes("/\(number)/")))
+            }
+            return try QuotaResponse(decoding: rig.run(.control(.quota(request)))).refusal
+        }
+        for number in 0..<QuotaRule.countMax { try ledger.set(rule(Bytes("/\(number)/"))) }
+        #expect(try set(QuotaRule.countMax) == "there are already 256 rules")
+        #expect(try set(0).isEmpty)
+    }
+}
