@@ -42,8 +42,8 @@ extension Survey {
                 : "Writes to the prefix \(first.prefix) are refused by its quota.",
             evidence: Array(evidence.prefix(Self.listedPrefixesMax)),
             fix:
-                "Stop the client that fills it, delete keys that are not needed, and run \"etcdctl compaction "
-                + "\(newest?.revision ?? 0)\"; or raise the limit with \"martlet quota set\". See Quotas.md."
+                "Stop the client that fills it. Then compact the history, delete keys that are not needed, and compact "
+                + "again; or raise the limit with \"martlet quota set\". See \"Free a full prefix\" in Quotas.md."
         )
     }
 
