@@ -63,7 +63,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready conformance-tools conformance-parallel \
         conformance-timed test test-module test-file crash power-loss soak restarts \
-        statefulset upgrade patroni browser v2 standby-sim bench-standby \
+        statefulset upgrade patroni browser v2 standby-sim bench-standby quota-kubernetes \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
         test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim races clean
@@ -102,6 +102,7 @@ help:
 	@echo '                       IMAGE=FILE skips the build, and OLD_IMAGE=FILE is the image to upgrade from'
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
 	@echo '  make recovery        restore 100 points from MINIO=BINARY; undo a namespace deletion with KUBE_BIN=DIR'
+	@echo '  make quota-kubernetes test a prefix quota against runaway clients of a real API server (KUBE_BIN=DIR)'
 	@echo '  make archive-model   test backup and restore under random actions of operators (SEEDS=1..1000)'
 	@echo '  make standby-sim     simulate a source and its standby through faults and promotions (SEEDS=1..200)'
 	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both, from Debian and PyPI)'
@@ -286,6 +287,11 @@ recovery: build
 	Tests/Conformance/tools.sh
 	cd Tests/Conformance && MINIO='$(abspath $(MINIO))' KUBE_BIN='$(abspath $(KUBE_BIN))' $(PYTEST) -q -s -m slow \
 	    test_archive_s3.py test_undo_kubernetes.py
+
+quota-kubernetes: build
+	Tests/Conformance/tools.sh
+	Tests/Conformance/tools.sh --etcd
+	cd Tests/Conformance && KUBE_BIN='$(abspath $(KUBE_BIN))' $(PYTEST) -q -s -m slow test_quota_kubernetes.py
 
 # Without as_root.sh: under root, PostgreSQL runs as the user `postgres`, which a user namespace does not have.
 patroni: build
