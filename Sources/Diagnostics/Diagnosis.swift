@@ -23,6 +23,7 @@ package struct Finding {
         case clientURL = "client-url"
         case clone, flapping, learner, lagging, hung, corruption
         case diskFull = "disk-full"
+        case diskFilling = "disk-filling"
         case slowDisk = "slow-disk"
         case slowNetwork = "slow-network"
         case leaderChanges = "leader-changes"

@@ -1,7 +1,7 @@
 // MemberReport.swift: the health report that a member sends to its peers and to `martlet status`.
 // Belongs here: fields and their numbers. Never here: judging them (Diagnosis.swift).
 // Invariant: no key, value, user or client address is in a report, because the status page needs no login. The
-// exception is the prefix that is filling a quota.
+// exception is a prefix that a quota rule limits.
 
 package import Calls
 package import Etcd
@@ -53,6 +53,8 @@ package struct MemberReport: FieldMessage {
     package var databaseBytes: Int64 = 0
     package var bytesInUse: Int64 = 0
     package var quotaBytes: Int64 = 0
+    /// Nil if the member's release does not report it.
+    package var space: SpaceReport?
     package var alarms: [String] = []
     var conditions: [String] = []
     /// The recent mean latency of the WAL's fsync.
@@ -176,7 +178,8 @@ package struct MemberReport: FieldMessage {
         try fields.field(45, &advertisedURLs)
         try fields.field(46, &standby)
         try fields.field(47, &supervisor)
-        try fields.field(56, &quotas)
+        try fields.field(48, &quotas)
+        try fields.field(49, &space)
     }
 }
 

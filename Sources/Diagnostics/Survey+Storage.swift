@@ -15,7 +15,7 @@ extension Survey {
     private static let snapshotSecondsMax = 26 * 3600.0
 
     var storageFindings: [Finding] {
-        reporting.flatMap { disk(of: $0.name, $0.report) }
+        reporting.flatMap { disk(of: $0.name, $0.report) } + fillingDisks
             + [corruption, divergence, quota, noCompaction, backups].compactMap { $0 }
     }
 
@@ -106,7 +106,10 @@ extension Survey {
             return nil
         }
         let evidence = fullest.map { name, report, share in
-            "\(name) uses \(Units.percent(share)) of its quota of \(Units.size(report.quotaBytes))."
+            [
+                "\(name) uses \(Units.percent(share)) of its quota of \(Units.size(report.quotaBytes))."
+            ]
+                + (hasAlarm ? [] : forecast(ofQuota: report.quotaBytes))
         }
         let compaction =
             "Delete keys that are not needed (\"martlet top\" lists the largest prefixes) and run "
@@ -117,7 +120,7 @@ extension Survey {
             .quota, hasAlarm ? .critical : .risk,
             hasAlarm
                 ? "The NOSPACE alarm is active, so puts fail." : "The quota is nearly used up.",
-            evidence: evidence.map { [$0] } ?? [],
+            evidence: evidence ?? [],
             fix: (isFull || fullest == nil
                 ? compaction + etcd : "There is space, so only the alarm is left.") + disarm)
     }

@@ -192,6 +192,7 @@ final class ServerNode {
                 [weak observer] _ in
                 observer?.sample()
             }
+            observer.space.start(on: group.next())
         case .checkpoints:
             checkpointer.start()
             memoryMonitor.start()

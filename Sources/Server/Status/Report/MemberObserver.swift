@@ -68,6 +68,7 @@ final class MemberObserver: Sendable {
     private let memory: NodeMemory?
     let restartChecker: RestartChecker
     let leaderChangeFile: LeaderChangeFile
+    let space: SpaceObserver
     let supervisor = Supervisor.current
     private let shownSettings: [String]
     private let dataDirectory: String
@@ -81,6 +82,7 @@ final class MemberObserver: Sendable {
         (self.memory, self.leaderChangeFile) = (memory, leaderChangeFile)
         (restartChecker, shownSettings) = (RestartChecker(check), check.source?.shown ?? [])
         metrics.restart.bind(restartChecker)
+        space = SpaceObserver(check.running, status)
         dataDirectory = Configuration.absolutePath(check.running.dataDirectory)
         (configuration, identity, self.status) = (check.running, check.store.identity, status)
         (self.metrics, self.activity, self.sink) = (metrics, activity, sink)
@@ -169,6 +171,7 @@ final class MemberObserver: Sendable {
         report.recentError = sink.recentError ?? ""
         report.memoryLimitBytes = Int64(memory?.budget.limitBytes ?? 0)
         report.memoryShortages = memory?.shortages.recent.map(\.name) ?? []
+        report.space = space.report
         report.restart = restartChecker.request()
         report.quotas = metrics.quotas.report
         report.standby = metrics.standby.report
