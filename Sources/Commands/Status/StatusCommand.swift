@@ -71,8 +71,8 @@ enum StatusCommand {
         }
         try flags.refuse(["wait"], "needs --can-stop")
         var poll = CheckedPoll(endpoints, until: began + 70 * share)
-        let needsNames = Diagnosis(Survey(attempts: poll.first), ignoring: ignored).findings
-            .contains { queries[$0.kind] != nil }
+        let needsNames = !queries(for: Diagnosis(Survey(attempts: poll.first), ignoring: ignored))
+            .isEmpty
         poll.awaitChecks(until: began + (needsNames ? 60 : 85) * share, pollNanoseconds: 70 * share)
         let attempts = poll.updating(poll.first)
         var survey = Survey(attempts: attempts)
@@ -103,7 +103,7 @@ enum StatusCommand {
         Console.finish(diagnosis.exitStatus, statusIfLost: 3)
     }
 
-    private static let queries: [Finding.Kind: String] = [
+    private static let queriesByKind: [Finding.Kind: String] = [
         .quota: """
         SELECT printf('The prefix %s has %d key%s, whose current values take %.1f MB.', \
         iif(prefix = '', '(none)', prefix), keys, iif(keys = 1, '', 's'), bytes / 1e6) \
@@ -114,6 +114,14 @@ enum StatusCommand {
         ORDER BY requests DESC LIMIT 1
         """,
     ]
+
+    /// The queries that add evidence, each with the index of its finding.
+    private static func queries(for diagnosis: Diagnosis) -> [(index: Int, sql: String)] {
+        let fixed = diagnosis.findings.enumerated().compactMap { index, finding in
+            queriesByKind[finding.kind].map { (index: index, sql: $0) }
+        }
+        return [GrowingPrefix.query(for: diagnosis)].compactMap { $0 } + fixed
+    }
 
     /// Adds the names of prefixes and clients to the findings; reports omit them, and only root may query them.
     private static func addNames(
@@ -126,9 +134,7 @@ enum StatusCommand {
                 $0.reports[0].busiestPerSecond < $1.reports[0].busiestPerSecond
             })
         else { return }
-        let pending = diagnosis.findings.enumerated().compactMap { index, finding in
-            queries[finding.kind].map { (index: index, sql: $0) }
-        }
+        let pending = queries(for: diagnosis)
         let member = endpoints.only(busiest.url)
         let results = Parallel.map(pending.map(\.sql), until: deadline) { sql -> [String] in
             do throws(CommandError) {
@@ -139,8 +145,12 @@ enum StatusCommand {
             }
         }
         for (query, lines) in zip(pending, results) {
+            // Two queries for one finding may fail with the same message.
+            let known = diagnosis.findings[query.index].evidence
             diagnosis.findings[query.index].evidence +=
-                lines ?? ["Details need more time: raise --timeout."]
+                (lines ?? ["Details need more time: raise --timeout."]).filter {
+                    !known.contains($0)
+                }
         }
     }
 }
