@@ -27,12 +27,7 @@ enum AuditSubject {
     private static func encode(_ method: Method, _ message: [UInt8]) throws(WireError) -> [UInt8] {
         var json = LogLine.writer()
         switch method {
-        case .range, .rangeStream:
-            let request = try RangeRequest(decoding: message)
-            range(request.key, request.rangeEnd, &json)
-            if request.revision != 0 { json.number("revision", request.revision) }
-            if request.limit != 0 { json.number("limit", request.limit) }
-            if request.serializable { json.flag("serializable", true) }
+        case .range, .rangeStream: read(try RangeRequest(decoding: message), &json)
         case .put: put(try PutRequest(decoding: message), &json)
         case .deleteRange:
             let request = try DeleteRangeRequest(decoding: message)
@@ -94,6 +89,13 @@ enum AuditSubject {
             break
         }
         return json.bytes
+    }
+
+    private static func read(_ request: RangeRequest, _ json: inout JSONWriter) {
+        range(request.key, request.rangeEnd, &json)
+        if request.revision != 0 { json.number("revision", request.revision) }
+        if request.limit != 0 { json.number("limit", request.limit) }
+        if request.serializable { json.flag("serializable", true) }
     }
 
     private static func quota(_ request: QuotaRequest, _ json: inout JSONWriter) {
