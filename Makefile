@@ -63,7 +63,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready conformance-tools conformance-parallel \
         conformance-timed test test-module test-file crash power-loss soak restarts \
-        statefulset upgrade patroni browser v2 standby-sim bench-standby quota-kubernetes \
+        statefulset upgrade patroni browser v2 standby-sim bench-standby bench-quota quota-kubernetes \
         recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
         test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim races clean
@@ -130,6 +130,7 @@ help:
 	@echo '                       KUBE_BIN=DIR adds a real API server; KUBE_BENCH=--help lists the options'
 	@echo '  make bench-archive   measure the cost of continuous backup, and the speed of restore and undo'
 	@echo '  make bench-standby   follow and replace an etcd under a real API server (KUBE_BIN=DIR; needs root)'
+	@echo '  make bench-quota     measure the cost of quotas by prefix (needs valgrind; OLD=BINARY adds an older release)'
 	@echo '  make failover        compare failover time with etcd, with three members and TLS'
 	@echo '  make steady          check that an hour of steady load on three members causes no election'
 	@echo '                       (STEADY="-t 60" for one minute)'
@@ -369,6 +370,10 @@ bench-standby: build
 	Tests/Conformance/tools.sh --etcd
 	$(PYTHON) Benchmarks/standby.py --martlet $(MARTLET) --kube-bin '$(KUBE_BIN)' \
 	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' $(BENCH)
+
+bench-quota: build
+	Tests/Conformance/tools.sh
+	$(PYTHON) Benchmarks/quota.py $(MARTLET) $(if $(OLD),--old '$(OLD)') $(BENCH)
 
 failover: setup
 	Benchmarks/failover.sh $(FAILOVER)
