@@ -112,8 +112,9 @@ extension Survey {
                 + (hasAlarm ? [] : forecast(ofQuota: report.quotaBytes))
         }
         let compaction =
-            "Delete keys that are not needed (\"martlet top\" lists the largest prefixes) and run "
-            + "\"etcdctl compaction \(newest?.revision ?? 0)\", or raise --quota-backend-bytes."
+            "Run \"etcdctl compaction \(newest?.revision ?? 0)\". If that is not enough, delete keys that are not "
+            + "needed (\"martlet top\" lists the largest prefixes) and compact at the new revision, or raise "
+            + "--quota-backend-bytes."
         let etcd = newest?.isEtcd == true ? " Then run \"etcdctl defrag --cluster\"." : ""
         let disarm = hasAlarm ? " \"etcdctl alarm disarm\" clears the alarm." : ""
         return Finding(
