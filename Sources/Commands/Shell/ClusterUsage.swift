@@ -68,23 +68,27 @@ struct ClusterUsage {
         clients = Array(Self.sum(usable.flatMap(\.clients)).prefix(lines))
         // Without a leader, or on a learner, the local state is all that can be shown.
         let readsLocally = isLocal || newest.status.leader == 0 || newest.members.isEmpty
-        let connection = MemberConnection(
-            endpoints.only(newest.url), timeout: timeout, token: token)
-        prefixes = try connection.rows(
-            "SELECT * FROM prefixes ORDER BY bytes DESC LIMIT \(lines)", isLocal: readsLocally
-        )
-        .filter { $0.count == Self.prefixColumns.count }
-        quotas = QuotaListing(readsLocally ? [] : Self.quotaUsage(connection, lines: lines))
+        prefixes = try MemberConnection(endpoints.only(newest.url), timeout: timeout, token: token)
+            .rows(
+                "SELECT * FROM prefixes ORDER BY bytes DESC LIMIT \(lines)", isLocal: readsLocally
+            )
+            .filter { $0.count == Self.prefixColumns.count }
+        quotas = QuotaListing(readsLocally ? [] : quotaUsage(usable.map(\.url), lines: lines))
     }
 
-    private static func quotaUsage(_ connection: MemberConnection, lines: Int) -> [QuotaUsage] {
-        do throws(CommandError) {
-            let request = QuotaRequest.with { $0.accountsMax = Int64(lines) }
-            return (try connection.call(.quota, request) as QuotaResponse).usage
-        } catch {
-            // This member or the leader may run an older release; the other tables are still of use.
-            return []
+    /// Asks the first member that can respond; if none can, the other tables are still of use.
+    private func quotaUsage(_ urls: [EndpointURL], lines: Int) -> [QuotaUsage] {
+        let request = QuotaRequest.with { $0.accountsMax = Int64(lines) }
+        for url in urls {
+            do throws(CommandError) {
+                let connection = MemberConnection(
+                    endpoints.only(url), timeout: timeout, token: token)
+                return (try connection.call(.quota, request) as QuotaResponse).usage
+            } catch {
+                // This member may run an older release.
+            }
         }
+        return []
     }
 
     private func queryAll() -> [Reading] {
