@@ -13,6 +13,8 @@ package struct QuotaReport: FieldMessage {
         package var resource = ""
         package var used: Int64 = 0
         package var limit: Int64 = 0
+        /// What a refused write would have added.
+        package var requested: Int64 = 0
 
         package static var empty: Self { Self() }
 
@@ -26,6 +28,7 @@ package struct QuotaReport: FieldMessage {
             try fields.field(3, &resource)
             try fields.field(4, &used)
             try fields.field(5, &limit)
+            try fields.field(6, &requested)
         }
     }
 

@@ -32,7 +32,11 @@ extension Survey {
         guard let first = refusals.first ?? others.first else { return nil }
         let evidence =
             refusals.map {
-                "In the last minute, a write was refused when \(Self.describe($0, "had"))."
+                let isBytes = $0.resource == QuotaResource.bytes.rawValue
+                let size =
+                    isBytes ? Units.size($0.requested) : Units.count(Int($0.requested), "new key")
+                return
+                    "In the last minute, a write of \(size) was refused when \(Self.describe($0, "had"))."
             }
             + others.map { "\(Self.describe($0, "has"))." }
         return Finding(

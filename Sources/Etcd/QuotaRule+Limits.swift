@@ -37,7 +37,9 @@ extension QuotaRule {
     private static let slash = UInt8(ascii: "/")
 
     /// The size of one version of a key, or of its deletion: uncompressed, and with 64 bytes for its metadata.
-    package static func bytes(ofKey key: Int, value: Int) -> Int64 { Int64(key + value + 64) }
+    ///
+    /// The key counts three times, because the key index and the index of leases store it too.
+    package static func bytes(ofKey key: Int, value: Int) -> Int64 { Int64(3 * key + value + 64) }
 
     /// Why the rule cannot be set; nil if it is valid.
     package var fault: String? {
@@ -74,11 +76,15 @@ extension QuotaRule {
         return key[prefix.count..<end].firstIndex(of: Self.slash).map { $0 + 1 } ?? prefix.count
     }
 
+    package func limit(of resource: QuotaResource) -> Int64 {
+        resource == .bytes ? bytesMax : keysMax
+    }
+
     /// The usage and limit of a resource; nil if the rule does not limit it.
     package func usage(of resource: QuotaResource, in account: QuotaAccount)
         -> (used: Int64, limit: Int64)?
     {
-        let (used, limit) = resource == .bytes ? (account.bytes, bytesMax) : (account.keys, keysMax)
+        let (used, limit) = (resource == .bytes ? account.bytes : account.keys, limit(of: resource))
         return limit > 0 ? (used, limit) : nil
     }
 
@@ -90,7 +96,7 @@ extension QuotaRule {
 
     /// The baseline that an account gets at its next write.
     package func baseline(of account: QuotaAccount) -> Int64 {
-        guard bytesMax > 0, account.bytes > bytesMax else { return 0 }
+        guard bytesMax > 0, account.bytes > bytesMax else { return bytesMax }
         return account.baseline == 0 ? account.bytes : min(account.baseline, account.bytes)
     }
 

@@ -45,7 +45,7 @@ def expected_usage(client: Client, compacted: int = 1):
             rows += [event.kv for event in stream.receive().events]
     sizes = Counter()
     for row in rows:
-        sizes[child(row.key)] += len(row.key) + len(row.value) + 64
+        sizes[child(row.key)] += 3 * len(row.key) + len(row.value) + 64
     keys = Counter(child(row.key) for row in client.prefix(ROOT, keys_only=True).kvs)
     return {prefix: (size, keys[prefix]) for prefix, size in sizes.items()}
 

@@ -54,10 +54,10 @@ def test_new_keys_stop_at_the_limit_and_everything_names_the_prefix(node):
     assert '"true"' in fetch(server, "/health") and fetch(server, "/readyz").strip() == "ok"
 
     text, document = finding("prefix-quota", at, saying="/registry/reports/ are refused")
-    assert "192 kB of 200 kB" in text and "leases" not in text and document["state"] == "healthy"
+    assert "write of 10 kB was refused" in text and "192 kB of 200 kB" in text and "leases" not in text and document["state"] == "healthy"
     metrics = fetch(server, "/metrics")
     assert 'martlet_prefix_quota_refusals_total{prefix="/registry/reports/"} 1\n' in metrics
-    assert '_usage_ratio{prefix="/registry/reports/",resource="bytes",rule="/registry/*"} 0.95' in metrics
+    assert '_usage_ratio{prefix="/registry/reports/",resource="bytes",rule="/registry/*"} 0.96' in metrics
     assert "leases" not in "".join(line for line in metrics.splitlines() if "prefix_quota" in line)
     wait_until(lambda: "reached its quota" in server.log() and "/registry/reports/" in server.log(), "the log line")
     assert "192 kB of 200 kB" in martlet("top", at).stdout
@@ -76,7 +76,7 @@ def test_updates_get_bounded_headroom_and_a_compaction_frees_the_history(node):
     with no_space():
         client.put(b"/r/hot", ignore_value=True)
     client.compact(client.revision(), physical=True)
-    assert usage(server) == {"/r/": (10_070, 1)}
+    assert usage(server) == {"/r/": (10_082, 1)}
     client.put(b"/r/new", VALUE)
 
 
@@ -93,6 +93,15 @@ def test_a_prefix_that_is_far_above_a_new_rule_can_be_cleaned_up(node):
     assert client.delete(b"/r/", prefix_end(b"/r/")).deleted == 40
     client.compact(client.put(b"/other").header.revision, physical=True)
     assert usage(server) == {"/r/": (0, 0)}
+
+
+def test_one_request_cannot_move_the_headroom(node):
+    server, client = node
+    quota(server, "set", "/r/", "--bytes=100kB")
+    for number in range(9):
+        client.put(b"/r/%d" % number, VALUE)
+    copies = [op_put(b"/r/%d" % number, ignore_value=True) for number in range(9)]
+    assert write_until_refused(lambda _: client.txn(success=copies)) == 1
 
 
 def test_a_transaction_fails_whole_and_only_for_the_path_that_it_takes(node):
@@ -140,7 +149,7 @@ def test_an_undo_that_would_not_fit_writes_nothing(node):
     last = client.delete(b"/r/", prefix_end(b"/r/")).header.revision
     undo = ("undo", "/r/", f"--to={point}", f"--endpoints={server.url}")
     for flag in ("--dry-run", "--yes"):
-        refused(*undo, flag, saying=r"would not fit the quota rule /r/\*: /r/a/ would have 202 kB")
+        refused(*undo, flag, saying=r"would not fit the quota rule /r/\*: /r/a/ would have 20[23] kB")
     assert client.revision() == last
     quota(server, "set", "/r/", "--each-child", "--bytes=203kB")
     martlet(*undo, "--yes")

@@ -79,6 +79,11 @@ enum QuotaCommands {
         }
         var response = try client.call(request)
         guard response.refusal.isEmpty else { throw .refused(RowText.line(response.refusal)) }
+        if response.storeQuotaBytes > 0, rule.bytesMax >= response.storeQuotaBytes {
+            Console.warn(
+                "martlet: this limit does not protect the store, whose quota is \(Units.size(response.storeQuotaBytes))"
+            )
+        }
         func usage() -> [QuotaUsage] { response.usage.filter { $0.rule.hasScope(of: rule) } }
         request.action = .list
         for _ in 0..<pollsMax where usage().contains(where: \.isCounting) {

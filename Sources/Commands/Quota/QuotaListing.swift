@@ -30,7 +30,8 @@ struct QuotaListing {
             }
             return usage.accounts.isEmpty ? [row(nil)] : usage.accounts.map(row)
         }
-        let note = "A rule applies once its keys are counted; \"martlet quota list\" shows when."
+        let note =
+            "A rule applies fully once its keys are counted; \"martlet quota list\" shows when."
         return TextTable.lines(
             [["RULE", "PREFIX", "SIZE", "KEYS", "USED"]] + rows, widthMax: widthMax)
             + (usage.contains(where: \.isCounting) ? [note] : [])

@@ -27,7 +27,7 @@ package struct QuotaAccount: FieldMessage, Hashable {
     package var bytes: Int64 = 0
     /// The number of keys that exist now.
     package var keys: Int64 = 0
-    /// The minimum of `bytes` since a write found it above the limit; otherwise 0.
+    /// Where the headroom begins: the limit, or the minimum of `bytes` if it was above the limit from the start.
     package var baseline: Int64 = 0
 
     package static var empty: Self { Self() }
@@ -44,7 +44,7 @@ package struct QuotaAccount: FieldMessage, Hashable {
 /// A rule with some of its accounts.
 package struct QuotaUsage: FieldMessage, Hashable {
     package var rule = QuotaRule()
-    /// Whether the existing keys are still being counted; the rule then has no accounts and refuses nothing.
+    /// Whether the existing keys are still being counted; the rule then lists no accounts.
     package var isCounting = false
     package var accounts: [QuotaAccount] = []
 

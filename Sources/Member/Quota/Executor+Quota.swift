@@ -10,6 +10,8 @@ package struct QuotaRefusal: Equatable, Sendable {
     package let rule: QuotaRule
     package let account: QuotaAccount
     package let resource: QuotaResource
+    /// The bytes or keys that the write would have added.
+    package let requested: Int64
 }
 
 extension Executor {
@@ -41,6 +43,16 @@ extension Executor {
         return response.encoded()
     }
 
+    /// Counts a new change, and adds the time that this takes to the batch's work and the request's allowance.
+    func countForRules(_ key: Bytes, valueBytes: Int, keys: Int64, at revision: PackedRevision)
+        throws(StorageError)
+    {
+        let work = try quotas.add(key, valueBytes: valueBytes, keys: keys, at: revision)
+        guard work > 0 else { return }
+        noteChanges(work)
+        allowance.noteChange(weight: work)
+    }
+
     /// Refuses a transaction if the puts on its path would exceed a rule; its deletions earn no credit.
     func admitByRules(_ txn: TxnRequest, _ path: TxnPath) throws(RequestFailure) {
         var puts: [PutRequest] = []
@@ -61,16 +73,13 @@ extension Executor {
     ///
     /// A standby applies its source's changes without this check.
     func admitByRules(_ puts: some Collection<PutRequest>) throws(RequestFailure) {
+        guard settings.enforcesQuotaRules else { return }
         // An upper bound is enough for nearly all requests, and needs no lookup of their keys.
         var bound = QuotaDemand()
         for put in puts { bound.addPut(key: put.key.count, value: put.value.count, former: nil) }
         var isClear = true
         for put in puts {
             try forEachAccount(of: put) { rule, account in
-                let baseline = rule.baseline(of: account.usage)
-                if baseline != account.usage.baseline {
-                    quotas.accounts.change(account) { $0.baseline = baseline }
-                }
                 if put.ignoreValue || rule.exceededLimit(by: bound, in: account.usage) != nil {
                     isClear = false
                 }
@@ -104,13 +113,15 @@ extension Executor {
                 guard refusal == nil, let demand = demands[ObjectIdentifier(account)],
                     let resource = rule.exceededLimit(by: demand, in: account.usage)
                 else { return }
-                refusal = QuotaRefusal(rule: rule, account: account.usage, resource: resource)
+                refusal = QuotaRefusal(
+                    rule: rule, account: account.usage, resource: resource,
+                    requested: resource == .bytes ? demand.bytes : demand.newKeys)
             }
         }
         return refusal
     }
 
-    /// Calls `body` for each rule that limits a put.
+    /// Calls `body` for each rule that limits a put, after updating the account's baseline.
     private func forEachAccount(of put: PutRequest, _ body: (QuotaRule, CachedAccount) -> Void)
         throws(RequestFailure)
     {
@@ -120,8 +131,16 @@ extension Executor {
                 var next = quotas.accounts.innermostRule(of: key)
                 while let rule = next {
                     next = rule.outer
-                    guard rule.isCounted else { continue }
-                    body(rule.limits, try quotas.accounts.account(of: key, in: rule))
+                    let account = try quotas.accounts.account(of: key, in: rule)
+                    var limits = rule.limits
+                    // A partial count of bytes is a lower bound, which can refuse a write but gives no baseline. A
+                    // partial count of keys may include deleted ones.
+                    if !rule.isCounted { limits.keysMax = 0 }
+                    let baseline = rule.isCounted ? limits.baseline(of: account.usage) : 0
+                    if baseline != account.usage.baseline {
+                        quotas.accounts.change(account) { $0.baseline = baseline }
+                    }
+                    body(limits, account)
                 }
             }
         }

@@ -8,19 +8,19 @@ internal import Storage
 final class CountedRule {
     var limits: QuotaRule
     let id: Int64
-    /// The first packed revision that is not counted; `.max` once changes are counted as they are made.
-    var cursor: Int64
+    /// The packed revisions that are not counted yet.
+    var gap: Range<Int64>
     /// The next rule whose prefix covers this one's.
     fileprivate(set) var outer: CountedRule?
     /// The account of the rule's own prefix, which needs no hashing, and those of its children.
     fileprivate var own: CachedAccount?
     fileprivate var children: [Bytes: CachedAccount] = [:]
 
-    init(_ limits: QuotaRule, id: Int64, cursor: Int64) {
-        (self.limits, self.id, self.cursor) = (limits, id, cursor)
+    init(_ limits: QuotaRule, id: Int64, gap: Range<Int64>) {
+        (self.limits, self.id, self.gap) = (limits, id, gap)
     }
 
-    var isCounted: Bool { cursor == .max }
+    var isCounted: Bool { gap.isEmpty }
 }
 
 final class CachedAccount {
@@ -35,8 +35,8 @@ final class CachedAccount {
 
 /// The rules and their accounts on one connection.
 final class QuotaAccounts {
-    /// About 1 MiB with ordinary prefixes.
-    private static let cachedMax = 4096
+    /// Storing this many accounts takes about 30 ms.
+    private static let cachedMax = 2048
 
     let table: QuotaTable
     /// Ordered by prefix.

@@ -1,7 +1,8 @@
 // QuotaLedger.swift: keeps the usage of each quota rule exact while changes are added and compacted.
 // Belongs here: counting, and when the counts are stored. Never here: refusing writes (Executor+Quota.swift).
-// Invariant: a rule's accounts describe exactly the rows of `log` before its cursor. A new rule's cursor moves through
-// the history in steps. The counts are stored only now and then, so a new ledger first counts the rows after them.
+// Invariant: a rule's accounts describe exactly the rows of `log` outside its gap. A new rule counts new changes at once,
+// and closes its gap, the older history, in steps. The counts are stored only now and then, so a new ledger first
+// counts the rows after them.
 
 internal import Etcd
 internal import Storage
@@ -13,6 +14,8 @@ final class QuotaLedger {
     private static let unstoredBytesMax = 1 << 20
     /// The number of rows that can be scanned in the time of one key change.
     private static let rowsPerChange = 4
+    /// The number of key changes that take as long as loading and storing one account.
+    private static let changesPerAccount = 3
 
     let accounts: QuotaAccounts
     let changes: ChangeSizes
@@ -39,20 +42,24 @@ final class QuotaLedger {
             if ServerBug.quotaTrustsOlderLeader.isPlanted { isTrusted = true }
         #endif
         guard rules.isEmpty || isTrusted && rules.count == progress.rules.count else {
-            restart(rules)
+            try restart(rules)
             return
         }
-        var end = progress.end
-        #if SIMULATION
-            if ServerBug.quotaSkipsUnstoredChanges.isPlanted { end = .max }
-        #endif
         accounts.setRules(
             zip(rules, progress.rules).map { rule, stored in
                 CountedRule(
-                    rule, id: stored.id, cursor: stored.cursor == .max ? end : stored.cursor)
+                    rule, id: stored.id, gap: min(stored.gapStart, stored.gapEnd)..<stored.gapEnd)
             })
-        if progress.rules.contains(where: { $0.cursor == .max }) { try count(from: end) { true } }
         noteWork()
+        #if SIMULATION
+            if ServerBug.quotaSkipsUnstoredChanges.isPlanted { return }
+        #endif
+        guard hasRules else { return }
+        _ = try changes.scan(from: progress.end) { (change) throws(StorageError) in
+            try count(change) { _ in true }
+            noteUnstored(at: change.revision, bytes: change.key.count + change.valueBytes)
+            return true
+        }
     }
 
     var hasRules: Bool { !accounts.rules.isEmpty }
@@ -64,7 +71,7 @@ final class QuotaLedger {
         if let rule = accounts.rules.first(where: { $0.limits.hasScope(of: limits) }) {
             rule.limits = limits
         } else {
-            accounts.setRules(accounts.rules + [uncounted(limits)])
+            accounts.setRules(try accounts.rules + uncounted([limits]))
         }
         try storeRules()
     }
@@ -77,22 +84,26 @@ final class QuotaLedger {
         try storeRules()
     }
 
-    /// Discards all counts, because the history is about to be replaced.
+    /// Discards all counts, because rows were added or removed without being counted.
     func restart() throws(StorageError) {
         guard hasRules else { return }
         try accounts.writeBack()
-        restart(accounts.rules.map(\.limits))
+        try restart(accounts.rules.map(\.limits))
     }
 
-    private func restart(_ rules: [QuotaRule]) {
-        accounts.setRules(rules.map(uncounted))
-        (progress.end, progress.hasObsoleteRows, obsoleteID) = (0, true, 0)
+    private func restart(_ rules: [QuotaRule]) throws(StorageError) {
+        accounts.setRules(try uncounted(rules))
+        (progress.hasObsoleteRows, obsoleteID) = (true, 0)
         (mustStore, hasWork) = (true, true)
     }
 
-    private func uncounted(_ limits: QuotaRule) -> CountedRule {
-        progress.lastID += 1
-        return CountedRule(limits, id: progress.lastID, cursor: 0)
+    /// Makes rules whose gap is the whole history; the counts must be stored in the same batch.
+    private func uncounted(_ rules: [QuotaRule]) throws(StorageError) -> [CountedRule] {
+        progress.end = try changes.end()
+        return rules.map {
+            progress.lastID += 1
+            return CountedRule($0, id: progress.lastID, gap: 0..<progress.end)
+        }
     }
 
     private func storeRules() throws(StorageError) {
@@ -110,16 +121,19 @@ final class QuotaLedger {
     /// Counts a new put or deletion.
     ///
     /// - Parameter keys: by how much it changes the number of keys.
+    /// - Returns: the work that loading and later storing its accounts takes, in key changes.
     func add(_ key: Bytes, valueBytes: Int, keys: Int64, at revision: PackedRevision)
-        throws(StorageError)
+        throws(StorageError) -> Int
     {
-        progress.end = revision.rawValue + 1
-        unstored = (unstored.changes + 1, unstored.bytes + key.count + valueBytes)
+        noteUnstored(at: revision.rawValue, bytes: key.count + valueBytes)
         let bytes = QuotaRule.bytes(ofKey: key.count, value: valueBytes)
+        let cachedCount = accounts.cachedCount
         try key.withUnsafeBytes { (key) throws(StorageError) in
-            try add(bytes: bytes, to: key) { $0.isCounted ? keys : nil }
+            try add(to: key) { _ in (bytes, keys) }
         }
+        let work = (accounts.cachedCount - cachedCount) * Self.changesPerAccount
         if accounts.isCacheFull { try writeBack() }
+        return work
     }
 
     /// What a compaction must call; nil without rules.
@@ -132,35 +146,53 @@ final class QuotaLedger {
 
     /// Stops counting a change that compaction is about to remove.
     ///
-    /// - Parameter successor: the change that replaced it. Until that is counted, the key still counts as existing.
+    /// - Parameter successor: the change that replaced it.
     private func remove(changeAt revision: Int64, successor: Int64) throws(StorageError) {
         try changes.with(changeAt: revision) { (change) throws(StorageError) in
             let bytes = QuotaRule.bytes(ofKey: change.key.count, value: change.valueBytes)
-            try add(bytes: -bytes, to: change.key) { rule in
-                var isCounted = revision < rule.cursor
+            try add(to: change.key) { rule in
+                var isCounted = !rule.gap.contains(revision)
                 #if SIMULATION
                     if ServerBug.quotaSubtractsUncounted.isPlanted { isCounted = true }
                 #endif
-                guard isCounted else { return nil }
                 mustStore = true
-                return change.isLive && successor >= rule.cursor ? -1 : 0
+                // The change added its key if it is counted, and a counted successor subtracted it again.
+                let keys = (rule.gap.contains(successor) ? 0 : 1) - (isCounted ? 1 : 0)
+                return (isCounted ? -bytes : 0, change.isLive ? Int64(keys) : 0)
             }
         }
     }
 
-    /// Changes the key's account in each rule for which `keys` returns a change of the number of keys.
+    /// Changes the key's account in each rule for which `difference` returns one.
     private func add(
-        bytes: Int64, to key: UnsafeRawBufferPointer,
-        keys: (CountedRule) throws(StorageError) -> Int64?
+        to key: UnsafeRawBufferPointer,
+        _ difference: (CountedRule) throws(StorageError) -> (bytes: Int64, keys: Int64)?
     ) throws(StorageError) {
         var next = accounts.innermostRule(of: key)
         while let rule = next {
             next = rule.outer
-            guard let keys = try keys(rule) else { continue }
+            guard let (bytes, keys) = try difference(rule) else { continue }
             accounts.change(try accounts.account(of: key, in: rule)) {
                 ($0.bytes, $0.keys) = ($0.bytes + bytes, $0.keys + keys)
             }
         }
+    }
+
+    /// Counts a stored change for some rules; it replaces the key's previous change, unless compaction removed that.
+    private func count(_ change: ChangeSizes.Change, where isWanted: (CountedRule) -> Bool)
+        throws(StorageError)
+    {
+        let bytes = QuotaRule.bytes(ofKey: change.key.count, value: change.valueBytes)
+        try add(to: change.key) { (rule) throws(StorageError) in
+            guard isWanted(rule) else { return nil }
+            let wasLive = try changes.with(changeAt: change.previous) { $0.isLive } == true
+            return (bytes, (change.isLive ? 1 : 0) - (wasLive ? 1 : 0))
+        }
+    }
+
+    private func noteUnstored(at revision: Int64, bytes: Int) {
+        progress.end = revision + 1
+        unstored = (unstored.changes + 1, unstored.bytes + bytes)
     }
 
     // MARK: background work
@@ -168,7 +200,8 @@ final class QuotaLedger {
     /// Counts more of the history, or else removes obsolete rows, for about as long as `limit` key changes take.
     func step(limit: Int, pageLoadsMax: Int) throws(StorageError) {
         let (loadsEnd, cachedEnd) = (
-            connection.pageLoads + pageLoadsMax, accounts.cachedCount + limit
+            connection.pageLoads + pageLoadsMax,
+            accounts.cachedCount + limit / Self.changesPerAccount
         )
         var rowsLeft = limit * Self.rowsPerChange
         func spend(rows: Int) -> Bool {
@@ -176,8 +209,9 @@ final class QuotaLedger {
             return rowsLeft > 0 && accounts.cachedCount < cachedEnd
                 && connection.pageLoads < loadsEnd && !connection.isOverdue
         }
-        if let start = accounts.rules.map(\.cursor).min(), start != .max {
-            try count(from: start) { spend(rows: 1) }
+        let gaps = accounts.rules.map(\.gap).filter { !$0.isEmpty }
+        if let first = gaps.min(by: { $0.lowerBound < $1.lowerBound }) {
+            try close(first) { spend(rows: 1) }
         } else {
             let ids = Set(accounts.rules.map(\.id))
             repeat {
@@ -189,31 +223,17 @@ final class QuotaLedger {
         noteWork()
     }
 
-    /// Advances the rules whose cursor is not before `start`, by at least one change.
-    private func count(from start: Int64, while mayContinue: () -> Bool) throws(StorageError) {
-        var next = start
-        let isAtEnd = try changes.scan(from: start) { (change) throws(StorageError) in
-            var keys: Int64?
-            let bytes = QuotaRule.bytes(ofKey: change.key.count, value: change.valueBytes)
-            try add(bytes: bytes, to: change.key) { (rule) throws(StorageError) in
-                guard (start...change.revision).contains(rule.cursor) else { return nil }
-                if keys == nil { keys = try keyCountChange(of: change) }
-                return keys
-            }
+    /// Counts at least one change of the gap that starts first, also for the other gaps that contain it.
+    private func close(_ gap: Range<Int64>, while mayContinue: () -> Bool) throws(StorageError) {
+        var next = gap.lowerBound
+        let isAtEnd = try changes.scan(from: next) { (change) throws(StorageError) in
+            try count(change) { $0.gap.contains(change.revision) }
             next = change.revision + 1
-            unstored = (unstored.changes + 1, unstored.bytes + change.key.count + change.valueBytes)
-            progress.end = max(progress.end, next)
-            return mayContinue()
+            return next < gap.upperBound && mayContinue()
         }
-        for rule in accounts.rules where rule.cursor >= start {
-            rule.cursor = isAtEnd ? .max : max(rule.cursor, next)
+        for rule in accounts.rules {
+            rule.gap = ((isAtEnd ? Int64.max : next)..<Int64.max).clamped(to: rule.gap)
         }
-    }
-
-    /// A change replaces the key's previous one in the count of keys, unless compaction has removed that.
-    private func keyCountChange(of change: ChangeSizes.Change) throws(StorageError) -> Int64 {
-        let wasLive = try changes.with(changeAt: change.previous) { $0.isLive } == true
-        return (change.isLive ? 1 : 0) - (wasLive ? 1 : 0)
     }
 
     // MARK: storing
@@ -225,7 +245,9 @@ final class QuotaLedger {
                 || unstored.bytes >= Self.unstoredBytesMax || accounts.isCacheFull
         else { return }
         try writeBack()
-        progress.rules = accounts.rules.map { QuotaProgress.Rule(id: $0.id, cursor: $0.cursor) }
+        progress.rules = accounts.rules.map {
+            QuotaProgress.Rule(id: $0.id, gapStart: $0.gap.lowerBound, gapEnd: $0.gap.upperBound)
+        }
         let meta = MetaTable(connection: connection)
         try hasRules || hasWork
             ? meta.set(.quotaProgress, to: progress.encoded()) : meta.remove(.quotaProgress)

@@ -47,14 +47,16 @@ struct QuotaProgress: FieldMessage {
     struct Rule: FieldMessage {
         /// Identifies the rule's rows; a rule that must be counted again gets a new ID.
         var id: Int64 = 0
-        /// The first packed revision that is not counted; `.max` for a rule that has reached `end`.
-        var cursor: Int64 = 0
+        /// The packed revisions before `end` that are not counted yet, as a half-open range.
+        var gapStart: Int64 = 0
+        var gapEnd: Int64 = 0
 
         static var empty: Self { Self() }
 
         mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
             try fields.field(1, &id)
-            try fields.field(2, &cursor)
+            try fields.field(2, &gapStart)
+            try fields.field(3, &gapEnd)
         }
     }
 

@@ -44,6 +44,7 @@ extension Executor {
                 noteChanges(Self.changesPerErasedRow)
                 return !isBatchFull
             }
+            try quotas.restart()
             return isEmpty ? [] : [1]
         case .rows(let changes): try insert(changes)
         case .endCopy(let revision, let clusterID):
@@ -126,7 +127,6 @@ extension Executor {
             (standby.comparedRevision, standby.comparedSecond) = (0, 0)
         }
         standby.enter(.copying)
-        try quotas.restart()
         try jump(to: max(keys.revision, revision))
         batch.firstTimedRevision = .max
         if standby.gapStart > 0 { standby.gapEnd = keys.revision }
@@ -156,6 +156,7 @@ extension Executor {
             }
             noteChanges(1)
         }
+        try quotas.restart()
     }
 
     // MARK: leases and users

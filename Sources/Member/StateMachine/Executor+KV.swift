@@ -48,7 +48,7 @@ extension Executor {
                 }
             }
             if quotas.hasRules {
-                try quotas.add(
+                try countForRules(
                     request.key, valueBytes: value.count, keys: former?.isLive == true ? 0 : 1,
                     at: record.revision)
             }

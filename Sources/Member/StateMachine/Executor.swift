@@ -34,6 +34,8 @@ package struct ExecutorSettings: Equatable, Sendable {
     var changesPerRequestMax: Int
     /// The newest format that this member allows the cluster to use.
     package var acceptedFormat = StoreFormat.plain
+    /// False for writes that another store has already accepted.
+    package var enforcesQuotaRules = true
     /// Whether auto-compaction is only a standby's default, which ends with its promotion.
     package var compactsOnlyAsStandby = false
     /// Values below this size are never compressed or delta-encoded; only tests and the simulator change it.

@@ -113,10 +113,13 @@ package struct EtcdReplay {
         try builder.write { (connection) throws(StorageError) in
             try EtcdAlarms.raise(alarms, on: connection)
         }
+        var settings = ExecutorSettings()
+        // An etcd that was restored from Martlet's snapshot still has its rules, and has ignored them.
+        settings.enforcesQuotaRules = false
         let executor = try withStorageErrors(in: builder.path) { () throws(StorageError) in
             try Executor(
                 connection: builder.openConnection(), identity: cluster.identity,
-                settings: ExecutorSettings(), leaseIDs: LeaseIDGenerator(seed: 0),
+                settings: settings, leaseIDs: LeaseIDGenerator(seed: 0),
                 now: Tick(milliseconds: 0), leaseGrace: 0)
         }
         let applier = EtcdApplier(executor: executor)

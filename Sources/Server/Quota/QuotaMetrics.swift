@@ -94,16 +94,18 @@ final class QuotaMetrics: Sendable {
             }
             // A refusal is no longer of interest once its rule has been changed or removed.
             report.refusals = refusals.filter { refusals in
-                now.since(refusals.time) < Self.refusalMilliseconds
-                    && usage.contains { $0.rule == refusals.latest.rule }
-            }.compactMap { Self.limit($0.latest.resource, $0.latest.rule, $0.latest.account) }
+                let (rule, resource) = (refusals.latest.rule, refusals.latest.resource)
+                let current = usage.first { $0.rule.hasScope(of: rule) }?.rule
+                return now.since(refusals.time) < Self.refusalMilliseconds
+                    && current?.limit(of: resource) == rule.limit(of: resource)
+            }.compactMap { Self.limit($0.latest) }
         }
     }
 
     /// Counts a refusal, and logs it unless its prefix was logged recently.
     func note(_ refusal: QuotaRefusal, _ logger: Logger) {
         let now = MonotonicClock.now
-        guard let limit = Self.limit(refusal.resource, refusal.rule, refusal.account) else {
+        guard let limit = Self.limit(refusal) else {
             return
         }
         refusalCounts.counter([limit.prefix]).increment()
@@ -130,7 +132,14 @@ final class QuotaMetrics: Sendable {
                 "prefix": "\(limit.prefix)", "rule": "\(limit.rule)",
                 "resource": "\(limit.resource)",
                 "used": "\(limit.used)", "limit": "\(limit.limit)",
+                "requested": "\(limit.requested)",
             ])
+    }
+
+    private static func limit(_ refusal: QuotaRefusal) -> QuotaReport.Limit? {
+        var limit = limit(refusal.resource, refusal.rule, refusal.account)
+        limit?.requested = refusal.requested
+        return limit
     }
 
     private static func limit(_ resource: QuotaResource, _ rule: QuotaRule, _ account: QuotaAccount)

@@ -20,13 +20,20 @@ package struct ChangeSizes {
         }
     }
 
+    private let connection: Connection
     private let one: Statement
     private let ascending: Statement
 
     package init(connection: Connection) {
+        self.connection = connection
         let select = "SELECT rev, prev, ver, key, \(ValueReference.sizeColumn("val")) FROM log"
         one = connection.statement("\(select) WHERE rev = ?")
         ascending = connection.statement("\(select) WHERE rev >= ? ORDER BY rev")
+    }
+
+    /// The packed revision after the newest change.
+    package func end() throws(StorageError) -> Int64 {
+        (try connection.integer("SELECT max(rev) FROM log") ?? 0) + 1
     }
 
     /// Passes the change with this packed revision to `body`; returns nil if it is not stored.

@@ -70,25 +70,41 @@ import Testing
         let steps = try finish {
             added += 1
             try put("/t/7/\(added)")
-            #expect(ledger.accounts.cachedCount <= 4096)
+            #expect(ledger.accounts.cachedCount <= 2048)
         }
         #expect(steps >= 50)
         let fullest = try #require(try ledger.fullest(1).first?.accounts.first)
         #expect(fullest.prefix == "/t/7/" && fullest.keys == added + 1)
 
         try rig.run(.deleteRange(.with { ($0.key, $0.rangeEnd) = ("/t/", "/t0") }))
-        #expect(ledger.accounts.cachedCount <= 4096)
+        #expect(ledger.accounts.cachedCount <= 2048)
         try ledger.endBatch()
         #expect(try stored("sum(keys)") == 0)
         #expect(
             try stored("sum(bytes)")
-                == rig.connection.integer("SELECT sum(length(key) + 64) FROM log"))
+                == rig.connection.integer("SELECT sum(3 * length(key) + 64) FROM log"))
 
         try ledger.remove(rule("/t/", perChild: true))
         #expect(try finish() >= 50)
         #expect(try stored("count(*)") == 0)
         #expect(
             try rig.connection.integer("SELECT count(*) FROM meta WHERE name LIKE 'quota%'") == 0)
+    }
+
+    @Test("writes that are faster than the count neither prolong it nor get past the limit")
+    func runawayDuringCount() throws {
+        for number in 0..<1000 { try put("/t/old/\(number)") }
+        try ledger.set(.with { ($0.prefix, $0.bytesMax) = ("/t/", 100_000) })
+        var (sent, refused) = (0, 0)
+        let steps = try finish {
+            for _ in 0..<1000 {
+                sent += 1
+                let refusal = rig.refusal(.put(.with { $0.key = Bytes("/t/new/\(sent)") }))
+                if refusal == .refused(.noSpace) { refused += 1 }
+            }
+        }
+        #expect(steps == 3 && sent - refused < 1000)
+        #expect(try ledger.fullest(1).first?.accounts.first?.keys == Int64(1000 + sent - refused))
     }
 
     @Test("a few puts change no stored count, and a new ledger still has them")
