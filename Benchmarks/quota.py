@@ -15,7 +15,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -72,8 +72,12 @@ def random_puts(rng: random.Random, count: int, keys: int) -> list[bytes]:
 
 def instructions(program: str, rules: list[list[str]], puts: int) -> list[float]:
     """Instructions per put, with one put at a time and with 64."""
-    with (tempfile.TemporaryDirectory() as name,
-          running(program, name, "valgrind", "-q", "--tool=callgrind", f"--callgrind-out-file={name}/out") as node):
+    with ExitStack() as stack:
+        name = stack.enter_context(tempfile.TemporaryDirectory())
+        # Debian 12's valgrind cannot read Swift's debug information.
+        subprocess.run(["strip", "--strip-debug", "-o", f"{name}/martlet", program], check=True)
+        callgrind = ["valgrind", "-q", "--tool=callgrind", f"--callgrind-out-file={name}/out"]
+        node = stack.enter_context(running(f"{name}/martlet", name, *callgrind))
         for rule in rules:
             node.quota("set", *rule, "--bytes=1GB", "--keys=1000000")
         if rules:
