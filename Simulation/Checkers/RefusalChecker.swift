@@ -13,6 +13,8 @@ package struct Shortage: Hashable, Sendable {
     package var ofLog: UInt64?
     /// Whether members have small memory limits, in which case a response that cannot be streamed may be too large.
     package var ofMemory = false
+    /// The prefix of the only quota rule whose limits can be reached; puts under it may be rejected at any time.
+    package var limitedPrefix: [UInt8]?
 
     package init(ofSpace: UInt64? = nil, ofLog: UInt64? = nil) {
         self.ofSpace = ofSpace
@@ -94,6 +96,7 @@ package struct RefusalChecker {
         guard let error = EtcdError(rawValue: text) else { return text == SimulatedCall.refused }
         switch error {
         case .noSpace:
+            if let prefix = shortage.limitedPrefix, request.putsKey(under: prefix) { return true }
             let since = request.needsSpace ? shortage.ofSpace : shortage.ofLog
             return since.map { $0 <= time } ?? false
         // Simulated log segments are so small that one change of many pages may not fit.

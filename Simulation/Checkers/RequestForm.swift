@@ -26,6 +26,15 @@ extension Request {
         }
     }
 
+    /// Whether the request may put a key with this prefix.
+    func putsKey(under prefix: [UInt8]) -> Bool {
+        switch self {
+        case .put(let put): put.key.starts(with: prefix)
+        case .txn(let txn): (txn.success + txn.failure).puts.contains { $0.starts(with: prefix) }
+        default: false
+        }
+    }
+
     var isMalformed: Bool {
         switch self {
         case .put(let put): TxnStep.put(put).isMalformed

@@ -87,6 +87,9 @@ public final class ClientGroup {
                 add(BackupClient(world: world, number: clients.count, workload: workload))
             }
         }
+        if let setup = world.setup.quotaRules {
+            add(QuotaOperator(world: world, number: clients.count, setup: setup))
+        }
     }
 
     private func addUsers(_ workload: Workload) {

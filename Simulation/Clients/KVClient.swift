@@ -74,7 +74,7 @@ final class KVClient: SimulatedClient {
 
     private func key() -> [UInt8] { name(world.clientRandom.below(keys)) }
 
-    private func name(_ key: Int) -> [UInt8] { Array("k\(key)".utf8) }
+    private func name(_ key: Int) -> [UInt8] { world.setup.key(key) }
 
     private func put(_ key: [UInt8]) -> Put {
         var value = Array("\(number).\(count).\(world.clientRandom.below(1000))".utf8)

@@ -68,7 +68,7 @@ final class WatchClient: SimulatedClient {
             let span =
                 isWide
                 ? KeySpan(Array("k".utf8), end: Array("l".utf8))
-                : KeySpan(Array("k\(world.clientRandom.below(keys))".utf8))
+                : KeySpan(world.setup.key(world.clientRandom.below(keys)))
             add(
                 Watch(
                     client: number, number: 0, span: span,

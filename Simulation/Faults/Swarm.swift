@@ -59,6 +59,7 @@ enum Swarm {
         drawLoops(&setup)
         drawEncoding(&setup)
         drawMemory(scenario, &setup)
+        drawQuotaRules(scenario, &setup)
         applyFailoverRules(scenario, &setup)
         return setup
     }
@@ -185,6 +186,17 @@ enum Swarm {
         if scenario.history.upperBound > 0, random.chance(percent: 50) {
             setup.historyMilliseconds = max(1, Int64(random.within(scenario.history) / 1000))
         }
+    }
+
+    private static func drawQuotaRules(_ scenario: Scenario, _ setup: inout WorldSetup) {
+        var random = RandomStream(seed: setup.seed, .swarm, number: 11)
+        let share = random.within(scenario.quotaRules)
+        guard random.chance(perMillion: share) else { return }
+        setup.quotaRules = QuotaRuleSetup(
+            pauseMicroseconds: random.within(UInt64.milliseconds(20)...UInt64.milliseconds(300)),
+            olderReleasePercent: random.chance(percent: 50) ? 30 : 0)
+        // The same limit bounds the steps of counting, which must be small for a compaction to overtake them.
+        if random.chance(percent: 75) { setup.compactionBatch = Int(random.within(1...8)) }
     }
 
     /// Raises the quota above what the clients of a world ever write.

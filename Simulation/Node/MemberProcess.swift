@@ -130,6 +130,7 @@ final class MemberProcess: MemberHost {
         settings.hasAutomaticMembership = setup.hasAutomaticMembership
         #if SIMULATION
             if setup.isUpgraded, number == 1 { settings.imitateFirstRelease() }
+            if let rules = setup.quotaRules { settings.apply(rules, in: world, by: &random) }
         #endif
         let directory = PeerDirectory(
             StoredIdentity(node.identity, initialMembers: node.initialMembers, peers: node.peers),
@@ -351,9 +352,19 @@ extension ReplicaSettings {
     #if SIMULATION
         fileprivate mutating func imitateFirstRelease() {
             isFirstRelease = true
+            executor.predatesQuotaRules = true
             executor.acceptedFormat = .plain
             readClocks = nil
             quorumFirstMilliseconds = 0
+        }
+
+        fileprivate mutating func apply(
+            _ rules: QuotaRuleSetup, in world: World, by random: inout RandomStream
+        ) {
+            executor.changesPerRequestMax = QuotaOperator.changesPerRequestMax
+            if !world.plan.isOver, random.chance(percent: rules.olderReleasePercent) {
+                executor.predatesQuotaRules = true
+            }
         }
     #endif
 

@@ -92,6 +92,10 @@ public struct PlantedBug: Sendable {
             (["compactionEatsPrevious"], ["compaction"]),
             (["compactionCutShort"], ["ahead", "compaction"]),
             (["quotaCauseForgotten"], ["quota"]),
+            (
+                ["quotaSkipsUnstoredChanges", "quotaSubtractsUncounted", "quotaTrustsOlderLeader"],
+                ["quota-rules"]
+            ),
             (["backupNotPinned", "partLosesRow"], ["large"]),
             (["anyPassword", "loginsEndWithLeader", "watchOfUsersRefused"], ["auth"]),
             (["cacheOvergrows"], ["single", "corruption"]),
@@ -338,6 +342,18 @@ public struct PlantedBug: Sendable {
             (
                 "quotaCauseForgotten",
                 "A new leader does not know that the quota raised the alarm, and never clears it."
+            ),
+            (
+                "quotaSkipsUnstoredChanges",
+                "The changes that follow the stored usage of the quota rules are not counted."
+            ),
+            (
+                "quotaSubtractsUncounted",
+                "A compaction subtracts changes that a quota rule has not counted yet."
+            ),
+            (
+                "quotaTrustsOlderLeader",
+                "The usage of the quota rules is kept after a leader of an older release."
             ),
             ("backupNotPinned", "A backup reads live pages instead of a consistent snapshot."),
             ("partLosesRow", "A response that is sent in parts loses a row after each part."),

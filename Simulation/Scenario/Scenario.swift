@@ -36,6 +36,8 @@ public struct Scenario {
     var etcd: ClosedRange<UInt64> = 0...0
     /// The fraction of seeds that use automatic membership.
     var automaticMembership: ClosedRange<UInt64> = 0...0
+    /// The fraction of seeds in which an operator changes quota rules.
+    var quotaRules: ClosedRange<UInt64> = 0...0
     var workloads: [Workload] = []
     var rules: [FaultRule] = []
     /// Whether every run uses every fault rule; otherwise each seed omits some.

@@ -15,6 +15,7 @@
 //   upgrade 50%                                     of the seeds begin on the first release
 //   etcd 100%                                       of the seeds begin with an etcd cluster's data
 //   automatic-membership 100%                       of the seeds bootstrap on request and join automatically
+//   quota-rules 20%                                 of the seeds have an operator who changes quota rules
 //   detector random                                 failure detectors give random verdicts
 //   require responses                               no running member may return Unavailable
 //   workload kv clients=4 keys=8 put=40 get=40 txn=12 delete=8 think=20ms
@@ -84,6 +85,7 @@ public struct ScenarioParser {
         case "disk": try settings(rest, Self.disk)
         case "automatic-membership":
             scenario.automaticMembership = try line.range(try line.only(rest), .percentage)
+        case "quota-rules": scenario.quotaRules = try line.range(try line.only(rest), .percentage)
         case "clock": try settings(rest, [("drift", \.drift, .percentage)])
         case "log": try settings(rest, [("retention", \.retention, .size)])
         case "store":
@@ -109,7 +111,7 @@ public struct ScenarioParser {
             throw error(
                 "unknown keyword `\(words[0])`: use members, duration, election, network, disk, clock, "
                     + "log, store, memory, buggify, upgrade, etcd, automatic-membership, detector, require, "
-                    + "workload, fault or faults"
+                    + "quota-rules, workload, fault or faults"
             )
         }
         guard (1...9).contains(scenario.members.lowerBound), scenario.members.upperBound <= 9 else {

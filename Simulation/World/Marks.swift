@@ -30,6 +30,10 @@ public enum Mark: Int, CaseIterable, Sendable {
     case replacedWithinTimeout
     /// A starting member that reached no quorum began serving clients after a delay.
     case servedWithoutQuorum
+    /// A quota rule refused a write; its usage was compared with the model; an older leader invalidated the counts.
+    case quotaRuleReached, quotaUsageCompared, quotaCountsInvalidated
+    /// A request or background work failed, and the leader discarded its whole batch.
+    case batchDiscarded
 
     /// The name shown in reports.
     public var name: String { "\(self)" }
@@ -59,11 +63,13 @@ public final class Marks {
         case .compacted: reach(.compactionDone)
         case .diskFull(true): reach(.diskWasFull)
         case .quotaReached(true): reach(.quotaUsedUp)
+        case .quotaRuleReached: reach(.quotaRuleReached)
+        case .requestFailed: reach(.batchDiscarded)
         case .corrupt: reach(.damageFound)
         case .repaired: reach(.pagesMended)
-        case .leaderChanged, .readable, .requestFailed, .stopped, .diskFull, .logCorrupt,
+        case .leaderChanged, .readable, .stopped, .diskFull, .logCorrupt,
             .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards, .format,
-            .batchRepeated, .batchExceedsBudget, .quotaRuleReached:
+            .batchRepeated, .batchExceedsBudget:
             break
         }
     }

@@ -186,6 +186,7 @@ extension World {
         plan.healPermanentFaults()
         nodes.forEach(start)
         membershipOperator?.redeclareCount()
+        awaitQuotaCounts()
         let end = now.after(microseconds: setup.livenessMicroseconds)
         while now < end, failure == nil {
             run(until: now.after(microseconds: .seconds(1)))

@@ -60,6 +60,8 @@ struct WorldSetup {
     /// The initial storage quota, and the value to which operators finally raise it; nil for no quota.
     var quotaBytes: Int64?
     var raisedQuotaBytes: Int64?
+    /// Nil unless an operator changes quota rules.
+    var quotaRules: QuotaRuleSetup?
     /// The retention period of automatic compaction; nil disables it.
     var historyMilliseconds: Int64?
     /// The maximum clock drift in either direction.
@@ -96,6 +98,12 @@ struct WorldSetup {
         var random = RandomStream(seed: seed, .swarm, number: 100 + UInt64(machine))
         return MemoryBudget(
             limitBytes: memoryLimits.map { max(2, Int(random.within($0) >> 20)) << 20 })
+    }
+
+    /// Returns a key of the `kv` and `watch` workloads; with quota rules, the keys are in nested directories.
+    func key(_ number: Int) -> [UInt8] {
+        let prefixes = quotaRules == nil ? ["k"] : QuotaOperator.directories
+        return Array("\(prefixes[number % prefixes.count])\(number)".utf8)
     }
 
     init(seed: UInt64) {

@@ -70,6 +70,14 @@ struct CheckerMutationTests {
             $0.shortage.ofSpace = 4_300_000
             $0.refuse(.put(Story.put("a", "3")), noSpace)
         },
+        Falsification("a put is refused for a quota rule on another prefix", [.refusal]) {
+            $0.shortage.limitedPrefix = Array("b".utf8)
+            $0.refuse(.put(Story.put("a", "3")), noSpace)
+        },
+        Falsification("a deletion is refused for a quota rule", [.refusal]) {
+            $0.shortage.limitedPrefix = Array("a".utf8)
+            $0.refuse(.deleteRange(DeleteRange(Story.span("a"))), noSpace)
+        },
         Falsification("a deletion is refused for want of space", [.refusal]) {
             $0.shortage.ofSpace = 4_000_000
             $0.refuse(.deleteRange(DeleteRange(.everything)), noSpace)

@@ -17,7 +17,7 @@ enum ScenarioFiles {
         "changes", "clients",
         "compaction", "corruption", "detector", "disk", "elections", "etcd", "failover", "greedy",
         "isolated", "kv", "large", "lease", "members", "memory", "network", "processes", "quota",
-        "reelection",
+        "quota-rules", "reelection",
         "repair",
         "rolling", "single", "slow", "snapshot", "v2", "values", "watch",
     ]
@@ -109,7 +109,7 @@ struct SeedTests {
     @Test("seed: all scenarios of the folder are run here")
     func complete() throws {
         let found = try FileManager.default.contentsOfDirectory(atPath: ScenarioFiles.folder.path)
-        #expect(found.sorted() == ScenarioFiles.names.map { "\($0).txt" })
+        #expect(found.sorted() == ScenarioFiles.names.map { "\($0).txt" }.sorted())
     }
 
     // Of scenario disk, seed 14: the leader whose disk is full raises the alarm, and another member leads when there

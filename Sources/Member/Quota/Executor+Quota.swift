@@ -17,6 +17,9 @@ package struct QuotaRefusal: Equatable, Sendable {
 extension Executor {
     /// Changes the rules as requested, and responds with all of them.
     func quota(_ request: QuotaRequest) throws(RequestFailure) -> [UInt8] {
+        #if SIMULATION
+            if settings.predatesQuotaRules { throw .refused(.leaseNotFound) }
+        #endif
         var response = QuotaResponse.with {
             $0.storeQuotaBytes = settings.quotaBytes.map(QuotaThresholds.configured) ?? 0
         }

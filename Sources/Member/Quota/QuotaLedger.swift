@@ -97,6 +97,14 @@ final class QuotaLedger {
         (mustStore, hasWork) = (true, true)
     }
 
+    #if SIMULATION
+        /// Makes a new ledger count and store nothing, and leaves the stored rules and counts as they are.
+        func ignoreRules() {
+            accounts.setRules([])
+            (mustStore, hasWork, unstored) = (false, false, (0, 0))
+        }
+    #endif
+
     /// Makes rules whose gap is the whole history; the counts must be stored in the same batch.
     private func uncounted(_ rules: [QuotaRule]) throws(StorageError) -> [CountedRule] {
         progress.end = try changes.end()

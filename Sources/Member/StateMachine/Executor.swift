@@ -40,6 +40,10 @@ package struct ExecutorSettings: Equatable, Sendable {
     package var compactsOnlyAsStandby = false
     /// Values below this size are never compressed or delta-encoded; only tests and the simulator change it.
     var encodedBytesMin = KeyWriter.encodedBytesMin
+    #if SIMULATION
+        /// Whether this member, as leader, behaves like a release without quota rules.
+        var predatesQuotaRules = false
+    #endif
 
     package init(
         minimumLeaseTTL: Int64 = 2, quotaBytes: Int64? = nil, strictReconfigCheck: Bool = true,
@@ -139,6 +143,9 @@ package final class Executor {
         meta = MetaTable(connection: connection)
         times = try RevisionTimeWriter(connection: connection)
         quotas = try QuotaLedger(connection: connection, isTrusted: hasQuotaCounts)
+        #if SIMULATION
+            if settings.predatesQuotaRules { quotas.ignoreRules() }
+        #endif
         standby = try StandbyRecord(storedOn: connection)
         // The rows of an unfinished copy may be erased again, so they do not count toward the revision.
         if standby.phase == .copying { keys.revision = try meta.value(.revisionFloor) ?? 1 }
