@@ -41,6 +41,7 @@ final class QuotaAccounts {
     let table: QuotaTable
     /// Ordered by prefix.
     private(set) var rules: [CountedRule] = []
+    private var index = PrefixIndex()
     /// The accounts that differ from their rows, in the order of their first change.
     private var dirty: [CachedAccount] = []
     /// The number of accounts that were read from the table since the cache was last emptied.
@@ -57,35 +58,22 @@ final class QuotaAccounts {
             ($0.limits.prefix, $0.limits.isPerChild ? 1 : 0)
                 < ($1.limits.prefix, $1.limits.isPerChild ? 1 : 0)
         }
-        for (previous, rule) in zip([nil] + rules.map(Optional.some), rules) {
-            rule.outer = rule.limits.prefix.withUnsafeBytes { Self.first(from: previous, of: $0) }
+        index = PrefixIndex(rules.map(\.limits.prefix))
+        for (position, rule) in rules.enumerated() {
+            rule.outer = index.outer(of: position).map { rules[$0] }
         }
     }
 
     /// The rule with the longest prefix of the key; `outer` leads to all other rules that cover it.
     func innermostRule(of key: UnsafeRawBufferPointer) -> CountedRule? {
-        var (low, high) = (0, rules.count)
-        while low < high {
-            let middle = (low + high) / 2
-            let isAfter = rules[middle].limits.prefix.withUnsafeBytes { Bytes.order($0, key) > 0 }
-            if isAfter { high = middle } else { low = middle + 1 }
-        }
-        // Every prefix of the key is also a prefix of the last rule that does not sort after it.
-        return low > 0 ? Self.first(from: rules[low - 1], of: key) : nil
-    }
-
-    private static func first(from start: CountedRule?, of key: UnsafeRawBufferPointer)
-        -> CountedRule?
-    {
-        var candidate = start
-        while let rule = candidate, !rule.limits.covers(key) { candidate = rule.outer }
-        return candidate
+        index.longest(of: key).map { rules[$0] }
     }
 
     /// The account of a key that the rule covers.
     func account(of key: UnsafeRawBufferPointer, in rule: CountedRule) throws(StorageError)
         -> CachedAccount
     {
+        if !rule.limits.isPerChild, let own = rule.own { return own }
         let length = rule.limits.accountLength(of: key)
         let isOwn = length == rule.limits.prefix.count
         if isOwn, let own = rule.own { return own }

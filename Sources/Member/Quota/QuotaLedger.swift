@@ -10,7 +10,7 @@ internal import Storage
 /// The quota rules of one state of the store; only the leader's executor changes it.
 final class QuotaLedger {
     /// The counts are stored after this many changes or bytes, which bounds the rows that a new ledger must read.
-    private static let unstoredChangesMax = 1024
+    private static let unstoredChangesMax = 4096
     private static let unstoredBytesMax = 1 << 20
     /// The number of rows that can be scanned in the time of one key change.
     private static let rowsPerChange = 4
