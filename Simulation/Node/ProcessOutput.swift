@@ -145,7 +145,7 @@ final class ProcessOutput: ReplicaOutput {
         case .leaderChanged, .transferringLeadership, .requestFailed, .compacted, .corrupt,
             .repaired,
             .logCorrupt, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
-            .format, .batchRepeated, .batchExceedsBudget, .quotaRuleReached:
+            .format, .batchRepeated, .batchExceedsBudget, .quotaRuleReached, .quotaRuleChanged:
             break
         }
     }

@@ -32,7 +32,7 @@ package struct QuotaReport: FieldMessage {
         }
     }
 
-    /// The log index at which the usage was read; a member that was not asked directly read it seconds ago.
+    /// The log index at which the usage was read; only a member that is asked directly reads it again.
     package var index: UInt64 = 0
     package var ruleCount: Int64 = 0
     package var limits: [Limit] = []

@@ -76,15 +76,11 @@ extension QuotaRule {
         return key[prefix.count..<end].firstIndex(of: Self.slash).map { $0 + 1 } ?? prefix.count
     }
 
-    package func limit(of resource: QuotaResource) -> Int64 {
-        resource == .bytes ? bytesMax : keysMax
-    }
-
     /// The usage and limit of a resource; nil if the rule does not limit it.
     package func usage(of resource: QuotaResource, in account: QuotaAccount)
         -> (used: Int64, limit: Int64)?
     {
-        let (used, limit) = (resource == .bytes ? account.bytes : account.keys, limit(of: resource))
+        let (used, limit) = resource == .bytes ? (account.bytes, bytesMax) : (account.keys, keysMax)
         return limit > 0 ? (used, limit) : nil
     }
 

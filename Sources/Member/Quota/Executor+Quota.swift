@@ -38,6 +38,9 @@ extension Executor {
                 if response.refusal.isEmpty { try quotas.set(rule) }
             default: response.refusal = "the leader's release does not know this action"
             }
+            if request.action != .list, response.refusal.isEmpty {
+                quotaEvent = .quotaRuleChanged(rule)
+            }
             response.usage =
                 try request.keys.isEmpty
                 ? quotas.fullest(Int(request.accountsMax)) : quotas.usage(of: request.keys)
@@ -89,7 +92,7 @@ extension Executor {
             }
         }
         guard !isClear, let refusal = try refusal(of: puts) else { return }
-        quotaRefusal = refusal
+        quotaEvent = .quotaRuleReached(refusal)
         throw .refused(.noSpace)
     }
 

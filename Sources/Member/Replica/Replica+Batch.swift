@@ -202,13 +202,14 @@ extension Replica {
         } catch .refused(let error) {
             responses.append(
                 ProposedBatch.Response(to: request.origin, .failure(executor.status(of: error))))
-            if let refusal = executor.quotaRefusal.take() {
-                output.report(.quotaRuleReached(refusal))
-            }
             // A single request's writes cannot be rolled back, so the whole batch is discarded.
             guard !executor.hasChangedKeys else {
                 throw .store(.tooLarge(what: "a request that had begun to write"))
             }
+        }
+        if let event = executor.quotaEvent {
+            executor.quotaEvent = nil
+            output.report(event)
         }
     }
 

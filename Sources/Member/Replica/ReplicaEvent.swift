@@ -1,6 +1,7 @@
 // ReplicaEvent.swift: the events that the replica reports to its host.
 // Belongs here: the events. Never here: their handling (ServerNode.swift).
 
+package import Etcd
 package import Raft
 package import Storage
 
@@ -42,6 +43,8 @@ package enum ReplicaEvent: Equatable, Sendable {
     case quotaReached(Bool)
     /// A quota rule has refused a write.
     case quotaRuleReached(QuotaRefusal)
+    /// The leader has executed a request to set or remove a quota rule.
+    case quotaRuleChanged(QuotaRule)
     /// The storage format has changed, or was already newer than the original one at startup.
     ///
     /// `isAccepted` is whether this member's settings allow that format.

@@ -79,8 +79,8 @@ package final class Executor {
     let meta: MetaTable
     let times: RevisionTimeWriter
     let quotas: QuotaLedger
-    /// Set when a quota rule refuses a request, until the replica reports it.
-    var quotaRefusal: QuotaRefusal?
+    /// Set when a request changes a quota rule or is refused by one, until the replica reports it.
+    var quotaEvent: ReplicaEvent?
     /// The key tree of API v2.
     private(set) lazy var v2 =
         V2Tree(keys.reader.tree, removalsMax: settings.changesPerRequestMax) {

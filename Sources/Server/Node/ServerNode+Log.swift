@@ -51,7 +51,7 @@ extension ServerNode {
                 "transferring leadership",
                 metadata: ["to": "\(target.idText)", "reason": "\(reason)"])
         // MembershipLog and QuotaMetrics log these.
-        case .membersChanged, .removed, .quotaRuleReached: break
+        case .membersChanged, .removed, .quotaRuleReached, .quotaRuleChanged: break
         case .corrupt(let error): log(badPage: error, logger)
         case .repaired: logger.info("repaired the database")
         case .otherIncarnation(let member): log(otherIncarnationOf: member, logger)

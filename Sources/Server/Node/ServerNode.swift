@@ -310,6 +310,7 @@ final class ServerNode {
                 metrics.server.leaderChanges.increment()
             case .leaderChanged: peers.lostLeader()
             case .quotaRuleReached(let refusal): metrics.quotas.note(refusal, logger)
+            case .quotaRuleChanged(let rule): metrics.quotas.forgetRefusals(by: rule)
             case .readable: portOpener.record(.readable)
             case .membersChanged(let rows, let removed):
                 membership.log(rows)

@@ -61,7 +61,7 @@ final class QuotaMetrics: Sendable {
         state.withLock { ($0.pages, $0.status) = (pages, status) }
     }
 
-    /// Reads the usage if the store has changed; after an error, the last reading stays.
+    /// Reads the usage for a scrape or a report, if the store has changed; after an error, the last reading stays.
     func refresh() {
         let (pages, status, readIndex) = state.withLock { ($0.pages, $0.status, $0.readIndex) }
         guard let pages, let status, status.incarnation != 0, case let index = status.applied,
@@ -92,14 +92,14 @@ final class QuotaMetrics: Sendable {
                     }
                 }
             }
-            // A refusal is no longer of interest once its rule has been changed or removed.
-            report.refusals = refusals.filter { refusals in
-                let (rule, resource) = (refusals.latest.rule, refusals.latest.resource)
-                let current = usage.first { $0.rule.hasScope(of: rule) }?.rule
-                return now.since(refusals.time) < Self.refusalMilliseconds
-                    && current?.limit(of: resource) == rule.limit(of: resource)
-            }.compactMap { Self.limit($0.latest) }
+            report.refusals = refusals.filter { now.since($0.time) < Self.refusalMilliseconds }
+                .compactMap { Self.limit($0.latest) }
         }
+    }
+
+    /// Stops reporting the refusals of a rule that has been changed or removed.
+    func forgetRefusals(by rule: QuotaRule) {
+        state.withLock { $0.refusals.removeAll { $0.latest.rule.hasScope(of: rule) } }
     }
 
     /// Counts a refusal, and logs it unless its prefix was logged recently.

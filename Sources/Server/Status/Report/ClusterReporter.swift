@@ -59,6 +59,7 @@ final class ClusterReporter: Sendable {
 
     private func begin(_ promise: EventLoopPromise<[MemberReport]>, on loop: any EventLoop) {
         observer.refresh()
+        observer.refreshQuotas()
         let isDone = Atomic(false)
         let fallback = loop.scheduleTask(in: Self.timeout) {}
         // This also runs if the loop shuts down first, so the promise is always completed.

@@ -118,9 +118,8 @@ final class MemberObserver: Sendable {
         refresh()
     }
 
-    /// Refreshes the certificates, the half-open connections, the backup state and the usage of the quota rules.
+    /// Refreshes the certificates, the half-open connections and the backup state.
     func refresh() {
-        metrics.quotas.refresh()
         let stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
         // Always retry after an error, because fixing a file's permissions does not change its stamp.
         if state.withLock({ $0.stamps != stamps || $0.fileError != nil }) {
@@ -154,6 +153,8 @@ final class MemberObserver: Sendable {
                 successes: backup.uploadedSeconds.value, failures: backup.uploadFailures.value)
         }
     }
+
+    func refreshQuotas() { metrics.quotas.refresh() }
 
     func bundle() -> MemberBundle {
         .with {
