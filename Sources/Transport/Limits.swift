@@ -58,13 +58,9 @@ package struct LoopLimits {
     ///
     /// Connections with fewer than `Limits.fewCalls` calls are still admitted, up to twice this total.
     var callsMax = 100_000
-    /// Bytes of queued responses above which the responses of slow readers are dropped.
+    /// Bytes of queued responses above which slow clients are canceled, however large the memory limit is.
     var outputBytesMax = 256 << 20
-    /// Bytes of queued responses above which the largest backlogs are dropped, even those of fast readers.
-    ///
-    /// One turn can produce hundreds of list responses at once, and their clients need time to read them.
-    var burstBytesMax: Int { 2 * outputBytesMax }
-    /// Bytes of incomplete requests above which the largest ones are refused.
+    /// Bytes of incomplete requests above which large ones are refused; slow clients are canceled above half of it.
     var partialBytesMax = 128 << 20
     /// Bytes of pipelined HTTP/1.1 requests above which connections that exceed `Limits.pipelinedBytesMin` are closed.
     var pipelinedBytesMax = 32 << 20
@@ -85,8 +81,8 @@ enum Limits {
     static let channelWaterMarks = (low: 64 << 10, high: 256 << 10)
     /// A call whose buffered bytes rise above `high` is reported drained below `low`.
     static let callWaterMarks = (low: 64 << 10, high: 256 << 10)
-    /// A client that reads fewer bytes per second counts as slow; this is half of gRPC's initial window.
-    static let readBytesPerSecondMin = 32 << 10
+    /// The bytes that a client must transfer to count as making progress; this is half of gRPC's initial window.
+    static let progressBytesMin = 32 << 10
     /// The memory charged per connection for its channel, read buffer and HTTP/2 session; TLS adds `tls` bytes.
     static let connectionBytes = (plain: 32 << 10, tls: 16 << 10)
     /// The memory charged per call, in addition to its messages and any unusually long headers.

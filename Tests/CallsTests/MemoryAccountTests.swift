@@ -21,6 +21,18 @@ import Testing
         #expect(sacrificed == (0..<5).map { $0 < steps })
     }
 
+    @Test("under pressure, large responses wait for unread ones, and requests do not")
+    func unread() {
+        let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
+        account.unreadBytes = 61 << 20
+        #expect(!account.admits(response: 1 << 20))
+        #expect(account.admits(response: 2000) && account.admits(response: 1 << 20, canWait: false))
+        #expect(account.admits(request: 1 << 20, isLightlyLoaded: true))
+        account.unreadBytes = 9 << 20
+        account.charge(60 << 20)
+        #expect(account.isUnderPressure && account.admits(response: 1 << 20))
+    }
+
     @Test("a resident size near the limit holds large messages back, but never all of them")
     func backstop() {
         let account = MemoryAccount(ClientMemory(capacity: 100 << 20))

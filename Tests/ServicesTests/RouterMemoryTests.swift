@@ -59,6 +59,22 @@ import Testing
         withExtendedLifetime(held) { rig.loop.forget() }
     }
 
+    @Test("the timeout of a waiting read restarts when an earlier one gets its memory")
+    func advancingQueue() {
+        let (loop, call) = (FakeLoop(), FakeCall())
+        let queue = MemoryQueue(MemoryAccount(memory), loop, timeoutMilliseconds: 100)
+        var (admitted, results) = (0, [Bool]())
+        for number in 0..<5 {
+            queue.wait(call, until: { number < admitted }, resume: { results.append($0) })
+        }
+        for step in 1...50 {
+            admitted = min(step / 8, 4)
+            loop.pass(milliseconds: 10)
+            while loop.runTurn() {}
+        }
+        #expect(results == [true, true, true, true, false])
+    }
+
     @Test("a list of roles waits for memory too")
     func roles() throws {
         let rig = try RouterRig(memory: memory)

@@ -8,16 +8,6 @@ import Testing
 
 @testable import Transport
 
-/// A socket that has enough after the first write.
-private final class SingleWriteSocket: ChannelOutboundHandler {
-    typealias OutboundIn = ByteBuffer
-
-    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
-        context.write(data, promise: promise)
-        (context.channel as? EmbeddedChannel)?.isWritable = false
-    }
-}
-
 @Suite("output of a connection")
 struct FairnessTests {
     private let huge = 30 << 20
@@ -130,165 +120,6 @@ struct FairnessTests {
         try harness.close()
     }
 
-    /// A client that has asked for three large answers, and one with a small answer, of which neither reads.
-    private func unreadResponses(
-        of bytesMax: Int
-    ) throws -> (hog: Harness, other: Harness, large: [ClientStream], small: ClientStream) {
-        var loopLimits = LoopLimits()
-        loopLimits.outputBytesMax = bytesMax
-        let hog = try Harness(
-            client: ClientSession(windowBytes: 0, grantsWindow: false), loopLimits: loopLimits)
-        let other = try Harness(client: ClientSession(windowBytes: 0), beside: hog)
-        hog.rpc.onReceived = { call, message in
-            call.send([UInt8](repeating: 3, count: Int(message[0]) * 100_000))
-            call.finish(.ok)
-        }
-        let small = other.client.request("/test.Echo/Unary", body: framed([1]))
-        try other.pump()
-        let large = [9, 20, 15].map {
-            hog.client.request("/test.Echo/Unary", body: framed([$0])).stream
-        }
-        try hog.pump()
-        return (hog, other, large, small.stream)
-    }
-
-    @Test("push-back: clients have time to read, and then what they hardly read is dropped")
-    func unreadOnTheLoop() throws {
-        let (hog, other, large, small) = try unreadResponses(of: 4_000_000)
-        #expect(hog.context.bufferedBytes == 4_500_020)
-        #expect(large.allSatisfy { $0.closeCode == nil })
-
-        // A trickle is not reading.
-        for _ in 0..<11 {
-            hog.loop.advanceTime(by: .milliseconds(100))
-            hog.client.grant(10, on: 1)
-            try hog.pump()
-        }
-
-        // The greatest answer goes, and nothing else.
-        #expect(large.map(\.closeCode) == [nil, 11, nil])
-        #expect(small.closeCode == nil)
-        #expect(hog.context.bufferedBytes == 2_499_905)
-        #expect(
-            hog.log.all == [
-                .overloaded(
-                    peer: "10.0.0.1:1234", reason: "4399905 bytes of responses are unread")
-            ])
-        try other.close()
-        try hog.close()
-        #expect(hog.context.bufferedBytes == 0)
-    }
-
-    @Test("push-back: a client that reads steadily keeps what waits for it, however much")
-    func steadyReader() throws {
-        let (hog, other, large, small) = try unreadResponses(of: 4_000_000)
-
-        for _ in 0..<4 {
-            hog.loop.advanceTime(by: .milliseconds(900))
-            hog.client.grant(50_000, on: 1)
-            try hog.pump()
-        }
-
-        try other.pump()
-
-        #expect(large.allSatisfy { $0.closeCode == nil })
-        // The one that reads nothing loses what it has.
-        #expect(small.closeCode == 11)
-        #expect(hog.context.bufferedBytes == 4_200_015)
-        try other.close()
-        try hog.close()
-    }
-
-    @Test("push-back: nobody is slow while the loop is too busy to hear anybody")
-    func busyLoop() throws {
-        let (hog, other, _, _) = try unreadResponses(of: 4_000_000)
-        let reader = try Harness(client: ClientSession(windowBytes: 64 << 20), beside: hog)
-        try reader.pump()
-        // A turn that takes two seconds, with more to write than fits into one.
-        var isFirst = true
-        hog.rpc.onEndOfTurn = {
-            guard isFirst else { return }
-            isFirst = false
-            hog.loop.advanceTime(by: .seconds(2))
-        }
-        let call = reader.client.request("/test.Echo/Unary", body: framed([10]))
-        try reader.feed(reader.client.output())
-
-        hog.loop.run()
-        hog.loop.advanceTime(by: .seconds(2))
-
-        reader.client.input(try reader.take())
-        #expect(call.stream.messages.first?.count == 1_000_000)
-        #expect(hog.log.all.isEmpty)
-        #expect(hog.context.bufferedBytes == 4_500_020)
-        for harness in [reader, other, hog] { try harness.close() }
-    }
-
-    @Test("push-back: a client reads while its socket empties, though it needs nothing more yet")
-    func readsFromSocket() throws {
-        var loopLimits = LoopLimits()
-        loopLimits.outputBytesMax = 1_000_000
-        let harness = try Harness(
-            client: ClientSession(windowBytes: 64 << 20), loopLimits: loopLimits)
-        let other = try Harness(beside: harness)
-        for each in [harness, other] { try each.pump() }
-        let gate = FlushGate()
-        let pipeline = harness.channel.pipeline.syncOperations
-        try pipeline.addHandler(gate, position: .first)
-        try pipeline.addHandler(SingleWriteSocket(), position: .after(gate))
-        harness.rpc.onReceived = { call, _ in
-            call.send([UInt8](repeating: 3, count: 1_500_000))
-            call.finish(.ok)
-        }
-        harness.client.request("/test.Echo/Unary", body: framed([1]))
-        try harness.feed(harness.client.output())
-        harness.loop.run()
-        gate.open()
-
-        harness.loop.advanceTime(by: .milliseconds(1_100))
-        other.client.ping()
-        try other.pump()
-        #expect(harness.log.all.isEmpty)
-
-        // Nothing more is taken now.
-        harness.loop.advanceTime(by: .milliseconds(1_100))
-        other.client.ping()
-        try other.pump()
-        #expect(harness.log.all.count == 1)
-        for each in [harness, other] { try each.close() }
-    }
-
-    @Test("push-back: twice as much is too much at once, and keeps no other client out")
-    func unreadBurst() throws {
-        let (hog, other, large, small) = try unreadResponses(of: 2_000_000)
-
-        #expect(large.map(\.closeCode) == [nil, 11, nil])
-        #expect(small.closeCode == nil)
-        // There is more than the lower limit still, and others are served.
-        #expect(hog.context.bufferedBytes == 2_500_015)
-        let next = other.client.request("/test.Echo/Unary", body: framed([1]))
-        try other.pump()
-        #expect(next.stream.grpcStatus == nil)
-        #expect(hog.context.bufferedBytes == 2_600_020)
-        try other.close()
-        try hog.close()
-    }
-
-    @Test("push-back: a watch that is dropped ends so that its client begins it anew")
-    func unreadWatch() throws {
-        var loopLimits = LoopLimits()
-        loopLimits.outputBytesMax = 1_000
-        let harness = try Harness(client: ClientSession(windowBytes: 0), loopLimits: loopLimits)
-        harness.rpc.onReceived = { call, _ in call.send([UInt8](repeating: 3, count: 3_000)) }
-
-        let call = harness.client.request("/test.Echo/Chat", body: framed([1]), ends: false)
-        try harness.pump()
-
-        // RST_STREAM with INTERNAL_ERROR.
-        #expect(call.stream.closeCode == 2)
-        try harness.close()
-    }
-
     @Test("push-back: a stream whose answers are not read is soon not read from either")
     func unreadStream() throws {
         let harness = try Harness(client: ClientSession(windowBytes: 0))
@@ -349,7 +180,7 @@ struct FairnessTests {
         try harness.close()
     }
 
-    @Test("limits: where the loop holds too much of incomplete messages, the greatest is refused")
+    @Test("limits: a loop with too many bytes of incomplete messages refuses only large ones")
     func partialMessagesOnTheLoop() throws {
         var loopLimits = LoopLimits()
         loopLimits.partialBytesMax = 100_000
@@ -358,17 +189,20 @@ struct FairnessTests {
         func part(_ count: Int) -> [UInt8] {
             Array(framed([UInt8](repeating: 0, count: count)).dropLast())
         }
-        let large = hog.client.request("/test.Echo/Unary", body: part(60_000), ends: false)
-        let medium = hog.client.request("/test.Echo/Unary", body: part(30_000), ends: false)
+        let first = hog.client.request("/test.Echo/Unary", body: part(95_000), ends: false)
         try hog.pump()
 
-        let small = other.client.request("/test.Echo/Unary", body: part(20_000), ends: false)
+        let large = other.client.request("/test.Echo/Unary", body: part(20_000), ends: false)
         try other.pump()
-        try hog.pump()
-
-        #expect(large.stream.grpcStatus == 2)
+        let small = other.client.request("/test.Echo/Unary", body: part(10_000), ends: false)
+        try other.pump()
         #expect(large.stream.grpcMessage == "etcdserver: too many requests")
-        #expect(medium.stream.grpcStatus == nil)
+        #expect(first.stream.grpcStatus == nil && small.stream.grpcStatus == nil)
+
+        // The stalled request is canceled, and so refuses no more.
+        for _ in 0..<9 { hog.loop.advanceTime(by: .milliseconds(250)) }
+        for harness in [hog, other] { try harness.pump() }
+        #expect(first.stream.grpcMessage == "etcdserver: too many requests")
         #expect(small.stream.grpcStatus == nil)
         try other.close()
         try hog.close()

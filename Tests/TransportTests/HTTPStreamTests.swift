@@ -177,7 +177,7 @@ struct HTTPStreamTests {
     @Test("HTTP/1.1: unread answers count on the loop, and the greatest are dropped")
     func unreadResponses() throws {
         var loopLimits = LoopLimits()
-        loopLimits.outputBytesMax = 1_000_000
+        loopLimits.outputBytesMax = 2_000_000
         let first = try StreamHarness(loopLimits: loopLimits)
         let harnesses = try [first, StreamHarness(beside: first), StreamHarness(beside: first)]
         for (place, harness) in harnesses.enumerated() {
@@ -186,7 +186,7 @@ struct HTTPStreamTests {
             let body = [UInt8](repeating: 65, count: 700_000 + place)
             first.http.opened[place].stream.respond(HTTPResponse(status: 200, body: body))
         }
-        first.loop.run()
+        for _ in 0..<9 { first.loop.advanceTime(by: .milliseconds(250)) }
 
         #expect(harnesses.map(\.channel.isActive) == [true, true, false])
         #expect(first.context.bufferedBytes == 1_400_001)

@@ -22,6 +22,11 @@ package final class MemoryAccount {
         if abs(pending) > pendingMax { flush() }
     }
 
+    /// The bytes of responses that this loop's clients have yet to read; changing it charges the difference.
+    package var unreadBytes = 0 {
+        didSet { charge(unreadBytes - oldValue) }
+    }
+
     /// Charges or releases bytes for a connection, stream or watch, whose lifetime the client controls.
     package func chargeLongLived(_ bytes: Int) {
         pendingLongLived += bytes
@@ -48,11 +53,16 @@ package final class MemoryAccount {
 
     /// Whether a response to a read, or watch events, of this size may be produced now.
     ///
-    /// An oversized response counts as at most a fifth of the capacity; otherwise it could wait forever.
+    /// Under pressure, a large one waits until clients have read earlier ones: producing it sooner would not deliver it
+    /// sooner, and would take the memory that requests need. An oversized response counts as at most a fifth of the
+    /// capacity; otherwise it could wait forever.
     ///
-    /// - Parameter charged: the bytes that the caller has already charged for the response.
-    package func admits(response bytes: Int, charged: Int = 0) -> Bool {
+    /// - Parameters:
+    ///   - charged: the bytes that the caller has already charged for the response.
+    ///   - canWait: false if the caller fails the response instead of retrying it.
+    package func admits(response bytes: Int, charged: Int = 0, canWait: Bool = true) -> Bool {
         guard bytes > ClientMemory.smallBytesMax else { return fits(bytes - charged, percent: 90) }
+        if canWait, unreadBytes > shared.capacity / 10, isUnderPressure { return false }
         return admitsLarge(min(bytes, shared.capacity / 5) - charged)
     }
 
@@ -64,7 +74,7 @@ package final class MemoryAccount {
     /// Lists hold memory while they wait for more memory, so they could deadlock. A list whose client has read all
     /// earlier parts may therefore use the reserve.
     package func admits(listPart bytes: Int, isDrained: Bool) -> Bool {
-        admits(response: bytes) || admitsLarge(bytes - (isDrained ? reserveBytes : 0))
+        admits(response: bytes) || (isDrained && admitsLarge(bytes - reserveBytes))
     }
 
     /// Whether the response to a write may be sent; it cannot be regenerated, so it has priority over read responses.

@@ -248,7 +248,7 @@ extension TransportEvent {
         case .connectionFailed, .protocolError, .connectionTimedOut: .debug
         case .certificatesReloaded: .info
         case .connectionRefused, .handshakeFailed, .plainTextOnTLS, .tlsOnPlainText,
-            .enhanceYourCalm, .overloaded, .callsRefused, .certificateReloadFailed,
+            .enhanceYourCalm, .callsRefused, .certificateReloadFailed,
             .certificateWarning:
             .warning
         }

@@ -11,7 +11,7 @@ final class MemoryQueue {
     private struct Waiter {
         let call: any ServiceCall
         let fits: () -> Bool
-        let deadline: Tick
+        var deadline: Tick
         let resume: (_ hasMemory: Bool) -> Void
     }
 
@@ -30,6 +30,8 @@ final class MemoryQueue {
     }
 
     /// Calls `resume` with true once `fits` returns true, or with false when the call has waited too long.
+    ///
+    /// The timeout restarts whenever an earlier waiter gets memory, so a queue that advances slowly refuses no call.
     func wait(
         _ call: any ServiceCall, until fits: @escaping () -> Bool,
         resume: @escaping (_ hasMemory: Bool) -> Void
@@ -50,10 +52,13 @@ final class MemoryQueue {
             isScheduled = false
             let now = environment.now
             var remaining: [Waiter] = []
-            for waiter in exchange(&waiters, with: []) where waiter.call.isOpen {
+            var hasAdvanced = false
+            for var waiter in exchange(&waiters, with: []) where waiter.call.isOpen {
+                if hasAdvanced { waiter.deadline = now.advanced(milliseconds: timeoutMilliseconds) }
                 // Resuming a read runs it, so limit the time spent here; the loop must also serve other connections.
                 let hasTime = environment.now.since(now) < ReadPacer.stepMilliseconds
                 let hasMemory = hasTime && waiter.fits()
+                if hasMemory { hasAdvanced = true }
                 if hasMemory || waiter.deadline <= now {
                     waiter.resume(hasMemory)
                 } else {

@@ -151,7 +151,7 @@ extension RequestRouter {
 
     /// Refuses a read if there is no memory for its response.
     func admitV2(responseBytes: Int, for client: V2Client) throws(CallFailure) {
-        guard !context.memory.admits(response: responseBytes) else { return }
+        guard !context.memory.admits(response: responseBytes, canWait: false) else { return }
         context.memory.shared.record(.requestRefused, client: client.remoteAddress ?? "")
         throw CallFailure(.tooManyRequests)
     }

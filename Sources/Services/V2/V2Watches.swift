@@ -200,7 +200,7 @@ package final class V2Watches {
             where event.index >= watch.next && watch.eventFilter.includes(event, isPast: false) {
                 // If the event does not fit in memory, close the watch; its client retries from the same index.
                 let memory = router.context.memory
-                let fits = memory.admits(response: event.body.count)
+                let fits = memory.admits(response: event.body.count, canWait: false)
                 if !fits { memory.shared.record(.watchRefused, client: watch.clientAddress) }
                 let isDelivered = fits && watch.send(event.body)
                 guard !watch.isStream || !isDelivered else { continue }

@@ -19,8 +19,6 @@ public enum TransportEvent: Equatable, Sendable, CustomStringConvertible {
     case protocolError(peer: String, reason: String)
     /// The client exceeded a rate or keepalive limit and was disconnected.
     case enhanceYourCalm(peer: String, reason: String)
-    /// Memory ran short, and the calls of the client that held the most were canceled.
-    case overloaded(peer: String, reason: String)
     /// Too many calls are open, so new calls from busy clients are refused; `peer` has the most open calls.
     case callsRefused(peer: String, calls: Int)
     /// The connection failed with a network error.
@@ -44,8 +42,6 @@ public enum TransportEvent: Equatable, Sendable, CustomStringConvertible {
         case .tlsOnPlainText(let peer): "\(peer) spoke TLS on a plain-text port"
         case .protocolError(let peer, let reason): "protocol error from \(peer): \(reason)"
         case .enhanceYourCalm(let peer, let reason): "\(peer) was disconnected: \(reason)"
-        case .overloaded(let peer, let reason):
-            "too much data is buffered for clients: canceled calls of \(peer): \(reason)"
         case .callsRefused(let peer, let calls):
             "too many calls are open, and new ones are refused: \(peer) has most, \(calls)"
         case .connectionFailed(let peer, let reason, _): "connection to \(peer) failed: \(reason)"

@@ -420,7 +420,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     private func timedOut() {
         if isWritePending {
             // Keep waiting while the client reads a large response at a reasonable rate.
-            if account.bufferedBytes > 0, !account.isSlow(at: loop.nowNanoseconds) {
+            if account.bufferedBytes > 0, account.isReading() {
                 return timer.arm(nanoseconds: limits.httpIdleTimeoutNanoseconds)
             }
             report(timeoutOf: "HTTP/1.1 response not read")

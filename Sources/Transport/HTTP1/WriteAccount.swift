@@ -26,7 +26,8 @@ final class WriteAccount: ResponseHolder {
     }
     private var progress = ClientProgress()
     private var isAboveHighWater = false
-    private var readRate = ClientReadRate()
+    /// The bytes that the socket had taken at the last call of `isReading`; nil at the start of a backlog.
+    private var takenBytes: Int?
 
     init(loop: LoopContext, channel: any Channel, peer: PeerInfo) {
         self.loop = loop
@@ -38,11 +39,9 @@ final class WriteAccount: ResponseHolder {
     func add(_ count: Int) {
         if bufferedBytes == 0 { loop.register(self) }
         bufferedBytes += count
-        readRate.noteWritten(count)
         progress.movedBytes += count
-        if bufferedBytes > ClientMemory.smallBytesMax { loop.watchClients() }
+        if bufferedBytes > ClientMemory.tinyBytesMax { loop.watchClients() }
         if bufferedBytes >= Limits.callWaterMarks.high { isAboveHighWater = true }
-        if loop.bufferedBytes > loop.limits.outputBytesMax { loop.scheduleTurn() }
     }
 
     /// Records a completed or failed write; returns true if the backlog fell from the high- to the low-water mark.
@@ -50,29 +49,28 @@ final class WriteAccount: ResponseHolder {
         bufferedBytes -= count
         if bufferedBytes == 0 {
             if incomingBytes <= ClientMemory.smallBytesMax { loop.unregister(self) }
-            readRate.noteDrained()
+            takenBytes = nil
         }
         guard isAboveHighWater, bufferedBytes < Limits.callWaterMarks.low else { return false }
         isAboveHighWater = false
         return true
     }
 
-    func isSlow(at now: Int64) -> Bool {
-        guard bufferedBytes > 0 else { return false }
-        readRate.sample(held: channel.unwrittenBytes, at: now)
-        return readRate.isSlow(at: now)
+    /// Whether the client has made progress with its backlog since the last call, if there was one.
+    func isReading() -> Bool {
+        let taken = progress.movedBytes - channel.unwrittenBytes
+        defer { takenBytes = taken }
+        return takenBytes.map { taken - $0 >= Limits.progressBytesMin } ?? true
     }
 
     var heldBytes: Int { bufferedBytes + incomingBytes }
 
+    /// Closes the whole connection, because HTTP/1.1 cannot cancel a response that has started.
     func cancelIfSlow(at now: Int64) -> Bool {
-        guard progress.isSlow(holding: heldBytes, unwritten: channel.unwrittenBytes, at: now) else {
-            return false
-        }
-        channel.close(promise: nil)
-        return true
+        let isSlow = progress.isSlow(
+            holding: heldBytes, unwritten: channel.unwrittenBytes,
+            isNetworkBusy: channel.isNetworkBusy, at: now)
+        if isSlow { channel.close(promise: nil) }
+        return isSlow
     }
-
-    /// Closes the connection, because HTTP/1.1 cannot cancel a response that has started.
-    func dropResponses(until bytes: Int) { channel.close(promise: nil) }
 }

@@ -36,21 +36,31 @@ extension HTTP2Connection {
     }
 
     func cancelIfSlow(at now: Int64) -> Bool {
-        guard let context else { return false }
-        let unwritten = context.channel.unwrittenBytes
-        if unwritten > 0, progress.isSlow(holding: channelBytes, unwritten: unwritten, at: now) {
+        guard let channel = context?.channel else { return false }
+        let (unwritten, isNetworkBusy) = (channel.unwrittenBytes, channel.isNetworkBusy)
+        let isConnectionSlow = progress.isSlow(
+            holding: bufferedBytes + channelBytes, unwritten: unwritten,
+            isNetworkBusy: isNetworkBusy, at: now)
+        if isConnectionSlow, unwritten > 0 {
             // The socket itself is blocked, so a stream reset would not reach the client.
-            context.close(promise: nil)
+            channel.close(promise: nil)
             return true
         }
         var hasCanceled = false
-        for call in calls where loop.memory.isUnderPressure {
+        for call in calls where loop.isUnderPressure {
             // The server sets the pace of paused input, so count little of it: only a nearly stalled stream is slow.
             let input =
                 call.pausedInput.isEmpty
                 ? call.partialBytes : min(call.partialBytes, ClientMemory.smallBytesMax)
             let bytes = call.bufferedBytes + call.output.retainedBytes + input
-            guard bytes > 0, call.progress.isSlow(holding: bytes, at: now) else { continue }
+            guard bytes > 0 else { continue }
+            // A response whose own flow-control window is open only waits for its turn on the connection.
+            let isSlow =
+                call.bufferedBytes > 0 && session?.hasSendWindow(call.streamID) == true
+                ? isConnectionSlow
+                : call.progress.isSlow(
+                    holding: bytes, isNetworkBusy: isNetworkBusy || unwritten > 0, at: now)
+            guard isSlow else { continue }
             if call.bufferedBytes > 0 {
                 dropResponses(of: call)
             } else {
@@ -84,27 +94,5 @@ extension HTTP2Connection {
         session?.reset(
             call.streamID, call.kind == .bidi ? NGHTTP2_INTERNAL_ERROR : NGHTTP2_ENHANCE_YOUR_CALM)
         loop.markDirty(self)
-    }
-
-    func isSlow(at now: Int64) -> Bool {
-        guard bufferedBytes > 0, let context else { return false }
-        readRate.sample(held: context.channel.unwrittenBytes, at: now)
-        return readRate.isSlow(at: now)
-    }
-
-    /// Cancels the calls with the most unsent bytes until the loop holds at most `bytes`.
-    func dropResponses(until bytes: Int) {
-        for call in calls.sorted(by: { $0.bufferedBytes > $1.bufferedBytes }) {
-            guard loop.bufferedBytes > bytes, call.bufferedBytes > 0 else { return }
-            dropResponses(of: call)
-        }
-    }
-
-    /// Refuses the largest incomplete requests, until the loop holds no more than `bytes` of them.
-    func refuseIncomplete(until bytes: Int) {
-        for call in calls.sorted(by: { $0.partialBytes > $1.partialBytes }) {
-            guard loop.partialBytes > bytes, call.partialBytes > 0 else { return }
-            rejectIncomplete(call, Self.overloaded, httpStatus: 503)
-        }
     }
 }

@@ -200,9 +200,6 @@ extension HTTP2Connection {
                 RPCStatus(.resourceExhausted, "too many responses on this connection are unread"))
             return
         }
-        guard loop.bufferedBytes <= loop.limits.burstBytesMax else {
-            return finish(call, Self.overloaded)
-        }
         call.isStarted = true
         loop.touchRPC()
         loop.rpc.start(call)

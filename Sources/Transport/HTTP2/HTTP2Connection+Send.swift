@@ -212,10 +212,9 @@ extension HTTP2Connection {
         guard let session, let context, !isFlushing else { return }
         isFlushing = true
         defer { isFlushing = false }
-        let waiting = bufferedBytes
         if context.channel.isWritable || closesAfterFlush {
             // Ack the held ping before a bulk transfer, so that the client's next ping measures that transfer.
-            if waiting > Limits.pingHoldBytesMax, heldPing?.measuresFlow == false {
+            if bufferedBytes > Limits.pingHoldBytesMax, heldPing?.measuresFlow == false {
                 acknowledgeHeldPing()
             }
             let hasMore = fill(from: session)
@@ -233,12 +232,6 @@ extension HTTP2Connection {
             if hasMore && context.channel.isWritable { loop.markDirty(self) }
         }
         if uncheckedBytes > Limits.uncheckedBytesMax { chargeChannel() }
-        if bufferedBytes > 0 {
-            readRate.noteWritten(waiting - bufferedBytes)
-            readRate.sample(held: context.channel.unwrittenBytes, at: loop.nowNanoseconds)
-        } else {
-            readRate.noteDrained()
-        }
         reportDrained()
         if !isTornDown, closesAfterFlush || session.isDone { closeWhenWritten(context) }
     }

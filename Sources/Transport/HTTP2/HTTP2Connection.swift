@@ -55,12 +55,11 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
     }
     /// The sum of its calls' `SendQueue.retainedBytes`.
     var retainedBytes = 0 {
-        didSet { loop.memory.charge(retainedBytes - oldValue) }
+        didSet { loop.memory.unreadBytes += retainedBytes - oldValue }
     }
     var messageBytesSent = 0
     /// The bytes still to be queued for all messages started by `RPCCall.beginMessage`.
     var missingPartBytes = 0
-    var readRate = ClientReadRate()
     var lending = BufferLending()
     /// The channel's unwritten bytes at the last check; `uncheckedBytes` counts the bytes passed to it since.
     var channelBytes = 0 {

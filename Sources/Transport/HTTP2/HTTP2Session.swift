@@ -78,6 +78,11 @@ struct HTTP2Session {
     /// The number of queued frames, excluding DATA.
     var queuedFrames: Int { nghttp2_session_get_outbound_queue_size(pointer) }
 
+    /// Whether the stream's own flow-control window allows sending, whatever that of the connection allows.
+    func hasSendWindow(_ streamID: Int32) -> Bool {
+        nghttp2_session_get_stream_remote_window_size(pointer, streamID) > 0
+    }
+
     func reset(_ streamID: Int32, _ code: nghttp2_error_code) {
         nghttp2_submit_rst_stream(
             pointer, UInt8(NGHTTP2_FLAG_NONE.rawValue), streamID, code.rawValue)

@@ -63,9 +63,9 @@ extension HTTP2Connection {
 
     func handleHTTP(_ call: RPCCall) {
         guard let exchange = call.http else { return }
-        guard bufferedBytes <= limits.outputBytesMax,
-            loop.bufferedBytes <= loop.limits.burstBytesMax
-        else { return respondHTTP(call, HTTPResponse(status: 503)) }
+        guard bufferedBytes <= limits.outputBytesMax else {
+            return respondHTTP(call, HTTPResponse(status: 503))
+        }
         partialBytes -= call.partialBytes
         call.partialBytes = 0
         let request = exchange.request(body: exchange.body, from: peer)

@@ -1,6 +1,7 @@
 // Channel+State.swift: channel helpers that all protocols share.
 // Belongs here: closing a channel, and querying its state. Never here: the data written to it.
 
+import Glibc
 import NIOCore
 
 extension Channel {
@@ -13,6 +14,24 @@ extension Channel {
             // The channel is closed, so nothing is pending.
             return 0
         }
+    }
+
+    /// Whether TCP has output that waits for the network, not for the receiver; read this only on the event loop.
+    var isNetworkBusy: Bool {
+        guard let socket = self as? any SocketOptionProvider else { return false }
+        // Linux's `struct tcp_info` as words, because glibc declares only its beginning. Fields that an older kernel
+        // lacks stay zero, and a Unix socket fails the call.
+        let info: EventLoopFuture<SIMD64<UInt32>> = socket.unsafeGetSocketOption(
+            level: NIOBSDSocket.OptionLevel.tcp, name: NIOBSDSocket.Option(rawValue: TCP_INFO))
+        var isBusy = false
+        // The future is already complete, so the callback runs synchronously.
+        info.assumeIsolated().whenSuccess { words in
+            let (segmentBytes, unacknowledged) = (words[4], words[6])
+            let (unsentBytes, windowBytes) = (words[36], words[57])
+            // A segment that this host's own queue has dropped counts as unsent.
+            isBusy = unacknowledged > 0 || (unsentBytes > 0 && windowBytes >= segmentBytes)
+        }
+        return isBusy
     }
 
     /// Whether the channel stays writable after the remote side half-closes; read this only on the event loop.

@@ -34,7 +34,8 @@ extension LoopContext {
 
     /// Whether an incomplete request may continue, given that its first `bytes` have arrived and are already charged.
     func admitsIncomplete(bytes: Int, from peer: PeerInfo) -> Bool {
-        admits(memory.admits(incomplete: bytes), from: peer)
+        let fitsLoop = bytes <= ClientMemory.smallBytesMax || partialBytes <= limits.partialBytesMax
+        return admits(fitsLoop && memory.admits(incomplete: bytes), from: peer)
     }
 
     /// Whether a paused stream may hold `bytes` unparsed while its connection holds `connectionBytes` of requests.
@@ -47,13 +48,19 @@ extension LoopContext {
         return hasMemory
     }
 
+    /// Whether clients that hold memory without making progress have to be canceled.
+    var isUnderPressure: Bool {
+        memory.isUnderPressure || bufferedBytes > limits.outputBytesMax
+            || partialBytes > limits.partialBytesMax / 2
+    }
+
     /// Checks the clients periodically, for as long as any has unread responses or incomplete requests.
     func watchClients() {
         guard !isWatchingClients else { return }
         isWatchingClients = true
         eventLoop.scheduleTask(in: .nanoseconds(Limits.progressCheckNanoseconds)) {
             self.isWatchingClients = false
-            if self.memory.isUnderPressure { self.cancelSlowClients() }
+            if self.isUnderPressure { self.cancelSlowClients() }
             if self.bufferedBytes + self.partialBytes + self.channelBytes > 0 {
                 self.watchClients()
             }
@@ -62,9 +69,10 @@ extension LoopContext {
 
     private func cancelSlowClients() {
         let now = nowNanoseconds
-        let holders = responseHolders.filter { $0.heldBytes > ClientMemory.smallBytesMax }
-        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes })
-        where memory.isUnderPressure {
+        let holders = ((connections as [any ResponseHolder]) + accounts.values).filter {
+            $0.heldBytes > ClientMemory.tinyBytesMax
+        }
+        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes }) where isUnderPressure {
             guard holder.cancelIfSlow(at: now) else { continue }
             memory.shared.record(.slowClient, client: holder.peer.address)
         }

@@ -31,14 +31,14 @@ package final class LoopContext: @unchecked Sendable {
         didSet { memory.chargeLongLived((callCount - oldValue) * Limits.callBytes) }
     }
     var bufferedBytes = 0 {
-        didSet { memory.charge(bufferedBytes - oldValue) }
+        didSet { memory.unreadBytes += bufferedBytes - oldValue }
     }
     var partialBytes = 0 {
         didSet { memory.charge(partialBytes - oldValue) }
     }
     /// Bytes that HTTP/2 connections have written to their channels, and the sockets have not taken.
     var channelBytes = 0 {
-        didSet { memory.charge(channelBytes - oldValue) }
+        didSet { memory.unreadBytes += channelBytes - oldValue }
     }
     /// Open connections of any protocol.
     var connectionCount = 0
@@ -55,12 +55,9 @@ package final class LoopContext: @unchecked Sendable {
     /// Connections that may have a delayed ping acknowledgment to send.
     private(set) var pinged: [HTTP2Connection] = []
     private var isTurnScheduled = false
-    private var turnStartTime: Int64 = 0
-    private var isEndingTurn = false
     private var isRPCTouched = false
     private var armedDeadline = UInt64.max
     private var deadlineTask: Scheduled<Void>?
-    private var overloadReports = RateWindow()
     private var nextCallsReport: Int64 = .min
 
     package init(
@@ -172,19 +169,15 @@ package final class LoopContext: @unchecked Sendable {
         scheduleTurn()
     }
 
-    /// Schedules the end-of-turn task, which flushes connections and enforces the loop's memory limits.
-    func scheduleTurn() {
+    /// Schedules the end-of-turn task, which flushes connections.
+    private func scheduleTurn() {
         guard !isTurnScheduled else { return }
         isTurnScheduled = true
-        // A task scheduled by `endTurn` runs before sockets are polled again, so it belongs to the same turn.
-        if !isEndingTurn { turnStartTime = nowNanoseconds }
         eventLoop.execute { self.endTurn() }
     }
 
     private func endTurn() {
         isTurnScheduled = false
-        isEndingTurn = true
-        defer { isEndingTurn = false }
         if isRPCTouched {
             isRPCTouched = false
             rpc.endOfTurn()
@@ -192,52 +185,7 @@ package final class LoopContext: @unchecked Sendable {
         swap(&dirty, &flushing)
         for connection in flushing { connection.flush() }
         flushing.removeAll(keepingCapacity: true)
-        shedLoad()
         if bufferedBytes + partialBytes + channelBytes > 0 { watchClients() }
-    }
-
-    /// Frees memory from the connections that hold the most when the loop exceeds its limits, so that a client that
-    /// stops reading or sending cannot block other clients.
-    private func shedLoad() {
-        // Shed down to three quarters of the limit, so that the next calls are not refused.
-        if bufferedBytes > limits.outputBytesMax {
-            // Judge slowness as of the turn's start, since clients cannot receive data while the loop is busy.
-            dropResponses(
-                of: responseHolders.filter { $0.isSlow(at: turnStartTime) },
-                until: limits.outputBytesMax / 4 * 3)
-        }
-        // Calls are refused above this limit, so shed any backlog, even of clients that read just fast enough.
-        if bufferedBytes > limits.burstBytesMax {
-            dropResponses(of: responseHolders, until: limits.burstBytesMax / 4 * 3)
-        }
-        if partialBytes > limits.partialBytesMax {
-            let targetBytes = limits.partialBytesMax / 4 * 3
-            for connection in connections.sorted(by: { $0.partialBytes > $1.partialBytes })
-            where partialBytes > targetBytes {
-                reportOverload(
-                    connection, "\(connection.partialBytes) bytes of requests are incomplete")
-                memory.shared.record(.requestRefused, client: connection.peer.address)
-                connection.refuseIncomplete(until: targetBytes)
-            }
-        }
-    }
-
-    var responseHolders: [any ResponseHolder] {
-        (connections as [any ResponseHolder]) + accounts.values
-    }
-
-    private func dropResponses(of holders: [any ResponseHolder], until targetBytes: Int) {
-        for holder in holders.sorted(by: { $0.bufferedBytes > $1.bufferedBytes })
-        where bufferedBytes > targetBytes && holder.bufferedBytes > 0 {
-            reportOverload(holder, "\(holder.bufferedBytes) bytes of responses are unread")
-            memory.shared.record(.slowClient, client: holder.peer.address)
-            holder.dropResponses(until: targetBytes)
-        }
-    }
-
-    private func reportOverload(_ connection: any ResponseHolder, _ reason: String) {
-        guard overloadReports.admit(at: nowNanoseconds, max: 1) else { return }
-        report(.overloaded(peer: connection.peer.address, reason: reason))
     }
 
     /// Delays a ping's acknowledgment and batches it with those of other connections, unless enough outgoing data

@@ -22,7 +22,8 @@ final class Harness {
     /// - Parameter other: a connection of the same event loop, whose handlers this one shares.
     init(
         limits: ConnectionLimits = ConnectionLimits(), client: ClientSession = ClientSession(),
-        servesRPC: Bool = true, loopLimits: LoopLimits = LoopLimits(), beside other: Harness? = nil
+        servesRPC: Bool = true, loopLimits: LoopLimits = LoopLimits(),
+        memory: ClientMemory = ClientMemory(), beside other: Harness? = nil
     ) throws {
         let loop = other?.loop ?? EmbeddedEventLoop()
         let rpc = other?.rpc ?? RecordingRPC()
@@ -34,7 +35,8 @@ final class Harness {
             other?.context
             ?? LoopContext(
                 eventLoop: loop, methods: MethodTable(testMethods), rpc: rpc, http: http,
-                counters: TransportCounters(), limits: loopLimits, report: { log.append($0) })
+                counters: TransportCounters(), limits: loopLimits, memory: memory,
+                report: { log.append($0) })
         connection = HTTP2Connection(
             loop: context, peer: PeerInfo(address: "10.0.0.1:1234"), limits: limits,
             servesRPC: servesRPC)
