@@ -83,8 +83,8 @@ enum Limits {
     static let callWaterMarks = (low: 64 << 10, high: 256 << 10)
     /// The bytes that a client must transfer to count as making progress; this is half of gRPC's initial window.
     static let progressBytesMin = 32 << 10
-    /// The memory charged per connection for its channel, read buffer and HTTP/2 session; TLS adds `tls` bytes.
-    static let connectionBytes = (plain: 32 << 10, tls: 16 << 10)
+    /// The maximum size of a connection's read buffer, with and without `ConnectionLimits.hasSmallBuffers`.
+    static let readBufferBytesMax = (small: 16 << 10, normal: 64 << 10)
     /// The memory charged per call, in addition to its messages and any unusually long headers.
     static let callBytes = 1536
     /// Calls per connection, and connections per event loop, that are admitted even when memory is exhausted.

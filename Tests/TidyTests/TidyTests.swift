@@ -65,6 +65,7 @@ import Testing
         "Sources/Transport/HTTP1/HTTP1Handler.swift",
         "Sources/Transport/HTTP1/WebSocketHandler.swift",
         "Sources/Transport/HTTP2/HTTP2Connection.swift",
+        "Sources/Transport/Listener/ConnectionCharge.swift",
         "Sources/Transport/Listener/LoopContext.swift",
         "Sources/Transport/Listener/ProtocolDetector.swift",
         "Sources/Transport/Peer/PeerHandshake.swift",

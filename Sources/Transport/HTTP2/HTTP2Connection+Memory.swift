@@ -71,14 +71,25 @@ extension HTTP2Connection {
         return hasCanceled
     }
 
-    /// Closes a connection without calls; GOAWAY tells the client that any call in flight was not processed.
-    func closeIdle() {
+    /// Closes the connection after its open calls; GOAWAY tells the client that any call in flight was not processed.
+    func closeWhenIdle() {
         (isDraining, drainStartTime) = (true, loop.nowNanoseconds)
         drainPingAckReceived()
     }
 
-    var admitsLongLivedCall: Bool {
-        calls.count <= Limits.guaranteedCalls
+    var isInReserve: Bool { context.map { loop.reserve.contains($0.channel) } ?? false }
+
+    /// Whether a long-lived call may start; for that, a connection has to leave the reserve, or else is dismissed.
+    func admitLongLivedCall() -> Bool {
+        if isInReserve, let channel = context?.channel {
+            guard loop.memory.admits(connection: 0) else {
+                loop.reserve.dismissHost(of: channel)
+                closeWhenIdle()
+                return false
+            }
+            loop.reserve.remove(channel)
+        }
+        return calls.count <= Limits.guaranteedCalls
             || loop.memory.admits(longLived: 0, isLightlyLoaded: true)
     }
 

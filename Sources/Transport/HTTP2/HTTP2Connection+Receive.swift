@@ -175,7 +175,7 @@ extension HTTP2Connection {
             finish(call, status)
             return
         }
-        if methods.areLongLived[methodIndex], !admitsLongLivedCall { return refuseForMemory(call) }
+        if methods.areLongLived[methodIndex], !admitLongLivedCall() { return refuseForMemory(call) }
         if let encoding = headers.extrasOrNil?.unsupportedEncoding {
             let text = "grpc: Decompressor is not installed for grpc-encoding \"\(encoding)\""
             finish(call, RPCStatus(.unimplemented, text))

@@ -31,7 +31,9 @@ struct HTTP2Session {
         // A backstop above any legitimate call rate; the limit in `resetReceived` applies first and logs the reason.
         let resets = UInt64(limits.resetsPerSecondMax) * 100
         nghttp2_option_set_stream_reset_rate_limit(options, resets, resets)
-        guard nghttp2_session_server_new2(&session, callbacks, owner, options) == 0, let session
+        var allocator = HTTP2Allocator.functions
+        guard nghttp2_session_server_new3(&session, callbacks, owner, options, &allocator) == 0,
+            let session
         else { return nil }
         pointer = session
         submitSettings(limits)

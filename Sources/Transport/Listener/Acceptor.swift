@@ -17,22 +17,30 @@ struct Acceptor: Sendable {
         let counters = registry.counters
         let address = channel.remoteAddress.map { $0.text ?? "unix" } ?? "unknown"
         let loop = registry.context(of: channel.eventLoop)
-        let bytes = Limits.connectionBytes.plain + (tls == nil ? 0 : Limits.connectionBytes.tls)
-        guard loop.admitsConnection(bytes: bytes, from: address), admit(channel, address) else {
+        let bytes = ConnectionCharge.initialBytes(mayBeTLS: tls != nil)
+        guard loop.admits(channel, bytes: bytes, from: address), admit(channel, address) else {
+            loop.reserve.remove(channel)
             counters.connectionsRefused.wrappingAdd(1, ordering: .relaxed)
             return channel.eventLoop.makeFailedFuture(ChannelError.connectionLimit)
         }
         counters.connectionsAccepted.wrappingAdd(1, ordering: .relaxed)
         counters.connectionsOpen.wrappingAdd(1, ordering: .relaxed)
-        loop.countConnection(1, bytes: bytes)
+        let (small, normal) = Limits.readBufferBytesMax
+        let charge = ConnectionCharge(
+            bytes: bytes, readBytesMax: configuration.limits.hasSmallBuffers ? small : normal,
+            to: loop.memory)
+        loop.connectionCount += 1
         channel.closeFuture.whenComplete { [children, allowance] _ in
-            loop.countConnection(-1, bytes: bytes)
+            charge.release()
+            loop.connectionCount -= 1
+            loop.reserve.remove(channel)
             children.remove(channel)
             allowance.release()
             counters.connectionsOpen.wrappingSubtract(1, ordering: .relaxed)
         }
         return channel.eventLoop.makeCompletedFuture {
-            try configure(channel.pipeline.syncOperations, loop, address: address)
+            try channel.syncOptions?.setOption(.recvAllocator, value: charge)
+            try configure(channel.pipeline.syncOperations, loop, charge, address: address)
         }
     }
 
@@ -49,7 +57,8 @@ struct Acceptor: Sendable {
     }
 
     private func configure(
-        _ pipeline: ChannelPipeline.SynchronousOperations, _ loop: LoopContext, address: String
+        _ pipeline: ChannelPipeline.SynchronousOperations, _ loop: LoopContext,
+        _ charge: ConnectionCharge, address: String
     ) throws {
         let isTLS = tls != nil && !configuration.acceptsPlainText
         if let tls, isTLS { try pipeline.addHandler(handler(of: tls, loop, address)) }
@@ -57,6 +66,7 @@ struct Acceptor: Sendable {
             loop: loop, peer: PeerInfo(address: address, isTLS: isTLS),
             limits: configuration.limits, servesRPC: configuration.servesRPC,
             servesHTTP: configuration.servesHTTP)
+        detector.charge = charge
         if let tls, !isTLS { detector.makeTLS = { handler(of: tls, loop, address) } }
         try pipeline.addHandler(detector)
     }

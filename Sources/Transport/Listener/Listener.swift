@@ -48,15 +48,8 @@ public final class Listener: Sendable {
                 TCPKeepalive.standard.enable(on: channel)
                 return acceptor.accept(channel)
             }
-        if configuration.limits.hasSmallBuffers {
-            bootstrap = bootstrap.childChannelOption(
-                .recvAllocator,
-                value: AdaptiveRecvByteBufferAllocator(
-                    minimum: 64, initial: 2048, maximum: 16 << 10))
-            if case .tcp = configuration.address {
-                bootstrap = bootstrap.childChannelOption(
-                    .tcpOption(.unsentBytesMax), value: 64 << 10)
-            }
+        if configuration.limits.hasSmallBuffers, case .tcp = configuration.address {
+            bootstrap = bootstrap.childChannelOption(.tcpOption(.unsentBytesMax), value: 64 << 10)
         }
         let address = configuration.address
         var socketFile: UnixSocketFile?

@@ -6,30 +6,32 @@ internal import Calls
 internal import NIOCore
 
 extension LoopContext {
-    /// Whether there is memory for another connection; may close the longest-idle connection to free some.
-    func admitsConnection(bytes: Int, from address: String) -> Bool {
+    /// Whether a new connection may stay: in free memory, in place of an idle connection, or in the reserve.
+    func admits(_ channel: any Channel, bytes: Int, from address: String) -> Bool {
         if connectionCount < Limits.guaranteedConnections || memory.admits(connection: bytes) {
             return true
         }
-        let idle = connections.lazy.filter {
-            $0.calls.isEmpty && !$0.isDraining && $0.lastReadNanoseconds > 0
-        }.min {
-            $0.lastReadNanoseconds < $1.lastReadNanoseconds
+        if memory.admitsLarge(bytes), let idle = longestIdleConnection {
+            memory.shared.record(.idleConnection, client: idle.peer.address)
+            idle.closeWhenIdle()
+            return true
         }
-        guard let idle, nowNanoseconds - idle.lastReadNanoseconds >= Limits.idleNanoseconds,
-            memory.admitsLarge(bytes)
-        else {
-            memory.shared.record(.connectionRefused, client: address)
-            return false
+        let (isAdmitted, displaced) = reserve.admit(channel, at: nowNanoseconds)
+        if let displaced {
+            memory.shared.record(
+                .connectionRefused, client: displaced.remoteAddress?.text ?? "unix")
+            displaced.close(promise: nil)
         }
-        memory.shared.record(.idleConnection, client: idle.peer.address)
-        idle.closeIdle()
-        return true
+        if !isAdmitted { memory.shared.record(.connectionRefused, client: address) }
+        return isAdmitted
     }
 
-    func countConnection(_ count: Int, bytes: Int) {
-        connectionCount += count
-        memory.chargeLongLived(count * bytes)
+    private var longestIdleConnection: HTTP2Connection? {
+        let since = nowNanoseconds - Limits.idleNanoseconds
+        return connections.lazy.filter {
+            $0.calls.isEmpty && !$0.isDraining && $0.lastReadNanoseconds > 0
+                && $0.lastReadNanoseconds <= since && !$0.isInReserve
+        }.min { $0.lastReadNanoseconds < $1.lastReadNanoseconds }
     }
 
     /// Whether an incomplete request may continue, given that its first `bytes` have arrived and are already charged.

@@ -42,6 +42,7 @@ package final class LoopContext: @unchecked Sendable {
     }
     /// Open connections of any protocol.
     var connectionCount = 0
+    var reserve = ConnectionReserve()
     /// Whether a check for slow clients is scheduled.
     var isWatchingClients = false
     /// Bytes of pipelined HTTP/1.1 requests that wait for earlier responses.

@@ -26,6 +26,9 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
     private let servesHTTP: Bool
     /// Creates the TLS handler on a port that accepts both TLS and plaintext; nil on other ports.
     var makeTLS: (() -> TLSHandler)?
+    /// The connection's memory charge, which is corrected once the protocol is known.
+    var charge: ConnectionCharge?
+    private var certificateCount = 0
     private var received: ByteBuffer?
     private var timeout: Scheduled<Void>?
     private var isDecided = false
@@ -69,6 +72,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
                 return
             }
             peer.certificateCommonName = handshake.commonName
+            certificateCount = handshake.certificateCount
             switch handshake.applicationProtocol {
             case "h2": install(.http2, context)
             case "http/1.1": install(.http1, context)
@@ -142,6 +146,9 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
             return
         }
         isDecided = true
+        charge?.update(
+            bytes: ConnectionCharge.bytes(
+                isHTTP2: detection == .http2, isTLS: peer.isTLS, certificates: certificateCount))
         timeout?.cancel()
         if let received {
             self.received = nil

@@ -11,6 +11,8 @@ import NIOCore
 struct TLSHandshakeEvent: Sendable {
     var applicationProtocol: String?
     var commonName: String?
+    /// The number of certificates that a client has sent.
+    var certificateCount: Int
     var inspection: TLSInspection
 }
 
@@ -207,7 +209,8 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             context.fireUserInboundEventTriggered(
                 TLSHandshakeEvent(
                     applicationProtocol: Self.applicationProtocol(of: ssl),
-                    commonName: Self.commonName(of: ssl), inspection: inspect(ssl)))
+                    commonName: Self.commonName(of: ssl),
+                    certificateCount: Self.certificateCount(of: ssl), inspection: inspect(ssl)))
             return
         }
         guard SSL_get_error(ssl, result) != SSL_ERROR_WANT_READ else { return }
@@ -228,6 +231,12 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         SSL_get0_alpn_selected(ssl, &name, &count)
         guard let name, count > 0 else { return nil }
         return UnsafeRawBufferPointer(start: name, count: Int(count)).text
+    }
+
+    private static func certificateCount(of ssl: OpaquePointer) -> Int {
+        guard SSL_get0_peer_certificate(ssl) != nil else { return 0 }
+        // On a server, the chain excludes the client's own certificate.
+        return 1 + Int(max(OPENSSL_sk_num(SSL_get_peer_cert_chain(ssl)), 0))
     }
 
     static func commonName(of ssl: OpaquePointer) -> String? {
