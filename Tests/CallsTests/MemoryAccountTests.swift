@@ -33,6 +33,17 @@ import Testing
         #expect(account.isUnderPressure && account.admits(response: 1 << 20))
     }
 
+    @Test("connections fill 70 % of free memory, and leave enough for large messages")
+    func connections() {
+        let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
+        account.chargeLongLived(69 << 20)
+        #expect(account.admits(connection: 1 << 19) && !account.admits(connection: 2 << 20))
+        #expect(account.admits(response: 20 << 20) && !account.isUnderPressure)
+        account.charge(24 << 20)
+        #expect(!account.admits(connection: 1 << 19))
+        #expect(account.admits(longLived: 1 << 19, isLightlyLoaded: true))
+    }
+
     @Test("a resident size near the limit holds large messages back, but never all of them")
     func backstop() {
         let account = MemoryAccount(ClientMemory(capacity: 100 << 20))

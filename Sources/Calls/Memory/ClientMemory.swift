@@ -5,6 +5,8 @@
 //   60 %: slow clients are canceled, and large responses wait for earlier ones
 //   80 %: large messages wait or are refused
 //  100 %: small requests are refused
+//
+// These thresholds rise with the long-lived allocations, so that many connections leave memory for their messages.
 
 internal import Synchronization
 
@@ -19,7 +21,8 @@ package final class ClientMemory: Sendable {
     private let used = Atomic<Int>(0)
     /// The part of `used` whose lifetime clients control: connections, streams and watches.
     private let longLived = Atomic<Int>(0)
-    private let largeLimit: Atomic<Int>
+    /// The usage that the process's free memory allows.
+    private let residentLimit = Atomic<Int>(.max)
     private let shortages = Mutex([Int](repeating: 0, count: MemoryShortage.allCases.count))
     private let report: @Sendable (MemoryShortage, _ client: String) -> Void
 
@@ -29,12 +32,16 @@ package final class ClientMemory: Sendable {
         report: @escaping @Sendable (MemoryShortage, _ client: String) -> Void = { _, _ in }
     ) {
         (self.capacity, self.report) = (capacity, report)
-        largeLimit = Atomic(capacity / 100 * 80)
     }
 
     package var usedBytes: Int { used.load(ordering: .relaxed) }
     var longLivedBytes: Int { longLived.load(ordering: .relaxed) }
-    var largeBytesMax: Int { largeLimit.load(ordering: .relaxed) }
+    var largeBytesMax: Int { min(threshold(percent: 80), residentLimit.load(ordering: .relaxed)) }
+
+    /// The usage at which messages fill this part of the memory that long-lived allocations leave.
+    func threshold(percent: Int) -> Int {
+        capacity / 100 * percent + longLivedBytes / 100 * (100 - percent)
+    }
 
     func add(_ bytes: Int, longLived longLivedBytes: Int) {
         used.wrappingAdd(bytes, ordering: .relaxed)
@@ -47,8 +54,7 @@ package final class ClientMemory: Sendable {
     package func update(freeBytes: Int) {
         // Keep space for one large message, or a very small limit would refuse large messages permanently.
         let minimum = longLivedBytes + capacity / 4
-        largeLimit.store(
-            min(capacity / 100 * 80, max(usedBytes + freeBytes, minimum)), ordering: .relaxed)
+        residentLimit.store(max(usedBytes + freeBytes, minimum), ordering: .relaxed)
     }
 
     /// Counts and reports a shortage that affected a client.

@@ -42,7 +42,7 @@ package final class MemoryAccount {
     private var usedBytes: Int { shared.usedBytes + pending }
 
     private func fits(_ bytes: Int, percent: Int) -> Bool {
-        usedBytes + bytes <= shared.capacity / 100 * percent
+        usedBytes + bytes <= shared.threshold(percent: percent)
     }
 
     /// Whether clients that hold memory without making progress have to be canceled.
@@ -106,10 +106,14 @@ package final class MemoryAccount {
 
     /// Whether a long-lived allocation, such as a stream or watch, may be added; part of the pool is kept for messages.
     ///
-    /// - Parameter isLightlyLoaded: whether long-lived allocations may fill 55 % of the capacity instead of 45 %.
+    /// - Parameter isLightlyLoaded: whether long-lived allocations may fill 55 % of the capacity instead of 45 %, or
+    ///   75 % while messages leave that free.
     package func admits(longLived bytes: Int, isLightlyLoaded: Bool) -> Bool {
-        shared.longLivedBytes + pendingLongLived + bytes <= shared.capacity / 100
-            * (isLightlyLoaded ? 55 : 45)
+        let (total, percent) = (
+            shared.longLivedBytes + pendingLongLived + bytes, shared.capacity / 100
+        )
+        guard isLightlyLoaded else { return total <= 45 * percent }
+        return total <= 55 * percent || (total <= 75 * percent && fits(bytes, percent: 90))
     }
 
     /// Whether a new connection may be accepted, leaving a reserve for the streams of existing connections.
