@@ -64,7 +64,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
         unit unit-build unit-run conformance conformance-ready conformance-tools conformance-parallel \
         conformance-timed test test-module test-file crash power-loss soak restarts \
         statefulset upgrade patroni browser v2 standby-sim bench-standby bench-quota quota-kubernetes \
-        recovery archive-model greedy fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
+        recovery archive-model greedy greedy-fleets fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
         test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim races clean
 
@@ -96,6 +96,7 @@ help:
 	@echo '  make restarts        compare status --can-stop with 200 real restarts, and rotate CAs in random order'
 	@echo '  make soak            inject every cluster fault in long loops (MARTLET_SOAK_SECONDS=600)'
 	@echo '  make greedy          run greedy clients for 30 minutes against members with memory limits (SEED=7, FLAGS=--help)'
+	@echo '  make greedy-fleets   compare with etcd for a minute how well-behaved fleets fare under a memory limit (SEED=7)'
 	@echo '  make statefulset     scale a StatefulSet at random while hosts fail (ROUNDS=100, SEED=7);'
 	@echo '                       KUBE_BIN=DIR uses real Kubernetes controllers instead of emulated ones'
 	@echo '  make kubernetes      test the chart, the manifests and kubeadm on a real, confined node (needs root);'
@@ -257,9 +258,16 @@ soak: build
 	cd Tests/Conformance && $(PYTEST) -q -s -m soak
 	cd Tests/Conformance && $(PYTEST) -q -m slow test_etcdctl_more.py
 
+FLEETS = cd Tests/Conformance && ./as_root.sh $(PYTHON) -m greedy.parity $(if $(SEED),--seed $(SEED))
+
 greedy: build
-	Tests/Conformance/tools.sh
+	Tests/Conformance/tools.sh --etcd
 	cd Tests/Conformance && ./as_root.sh $(PYTHON) -m greedy --seconds 1800 $(if $(SEED),--seed $(SEED)) $(FLAGS)
+	$(if $(filter --help,$(FLAGS)),,$(FLEETS) --seconds 600)
+
+greedy-fleets: build
+	Tests/Conformance/tools.sh --etcd
+	$(FLEETS) $(FLAGS)
 
 statefulset: ROUNDS = 100
 statefulset: build

@@ -6,6 +6,7 @@ Belongs here: frames, one connection, headers by hpack. Source of truth: RFC 911
 from __future__ import annotations
 
 import socket
+import ssl
 import struct
 from dataclasses import dataclass
 
@@ -28,8 +29,10 @@ class Frame:
 class Connection:
     """One connection after the preface; reading acknowledges the peer's settings by itself."""
 
-    def __init__(self, host: str, port: int, seconds: float = 10.0) -> None:
+    def __init__(self, host: str, port: int, seconds: float = 10.0, tls: ssl.SSLContext | None = None) -> None:
         self.socket = socket.create_connection((host, port), timeout=seconds)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.encoder = hpack.Encoder()
         self.decoder = hpack.Decoder()
         self.settings: dict[int, int] = {}

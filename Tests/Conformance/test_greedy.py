@@ -18,6 +18,7 @@ from greedy.actions import ACTIONS
 from greedy.fields import Abridger, Fields
 from greedy.job import WrongResult
 from greedy.keys import KeySet, Shape
+from greedy.parity import Outcome, is_finding
 from greedy.report import MASS_DELETION, Report, Span
 from greedy.run import sequence
 from greedy.watchers import Watchers
@@ -61,6 +62,13 @@ def test_an_abridged_message_keeps_its_counts(step):
         abridger.consume(pending)
     fields = Fields(memoryview(abridger.message))
     assert (abridger.missing, fields.counts[2], fields.integers[4], fields.message(2).integers[3]) == (0, 4, 400, 9)
+
+
+@pytest.mark.parametrize("etcd, martlet, expected", [
+    (Outcome(), Outcome(), False), (Outcome(), Outcome("refused"), True), (Outcome("refused"), Outcome(), False),
+    (Outcome(has_died=True), Outcome("refused"), False), (Outcome(has_died=True), Outcome(has_died=True), True)])
+def test_martlet_may_refuse_only_a_fleet_that_etcd_does_not_serve(etcd, martlet, expected):
+    assert is_finding(etcd, martlet) == expected
 
 
 def test_an_action_that_never_ran_fails_the_run():

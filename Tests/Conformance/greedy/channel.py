@@ -8,6 +8,7 @@ by sleeping: with a small window the server runs out of flow control credit, and
 from __future__ import annotations
 
 import socket
+import ssl
 import struct
 import time
 from collections.abc import Callable
@@ -62,9 +63,9 @@ def framed(message: bytes) -> bytes:
 class Channel(Connection):
     """One connection, for one thread at a time. `rate` limits reading, in bytes per second."""
 
-    def __init__(self, host: str, port: int, window: int = 4 << 20) -> None:
+    def __init__(self, host: str, port: int, window: int = 4 << 20, tls: ssl.SSLContext | None = None) -> None:
         try:
-            super().__init__(host, port, HANG_SECONDS)
+            super().__init__(host, port, HANG_SECONDS, tls)
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             self.send(SETTINGS, payload=struct.pack(">HI", INITIAL_WINDOW_SIZE, window))
             self.send(WINDOW_UPDATE, payload=struct.pack(">I", (1 << 30) - DEFAULT_WINDOW))

@@ -11,10 +11,10 @@ import tempfile
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
-from cluster import Cluster, Member
+from cluster import Cluster
 from greedy import cgroups
 from greedy.report import Report
-from server import REPOSITORY
+from server import REPOSITORY, Server
 
 MIB = 1 << 20
 # Each leadership transfer extends leases by the election timeout, so with a longer one they would never expire.
@@ -33,7 +33,7 @@ def disk_directory(chosen: Path | None) -> Path:
 class MemoryGuard:
     """Measures one member. Without a cgroup it also kills the member above its limit, as the kernel would."""
 
-    def __init__(self, member: Member, limit: int, cgroup: cgroups.Cgroup | None) -> None:
+    def __init__(self, member: Server, limit: int, cgroup: cgroups.Cgroup | None) -> None:
         self.member, self.limit, self.cgroup = member, limit, cgroup
         self.name = f"{member.name} ({limit // MIB} MiB)"
         self.peak = 0
