@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import os
 import re
+import resource
 import socket
+import time
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
@@ -19,9 +21,10 @@ import requests
 from client import Client, op_put, op_txn, prefix_end
 from cluster import wait_until
 from greedy.channel import CallError, Channel, framed
+from greedy.fleets import FAILURES, Clients, IdleWatchers, SlowLink
 from raw_http2 import END_HEADERS, END_STREAM, HEADERS, Connection
 from schema import election, lock, pb
-from server import Server
+from server import Server, free_port, make_certificates
 from status import finding
 from test_metrics import Scrape
 
@@ -39,9 +42,20 @@ def limited():
 
 
 def anonymous_peak(server):
-    status = Path(f"/proc/{server.pid}/status").read_text()
-    peak, mapped = (int(re.search(rf"{name}:\s+(\d+)", status)[1]) << 10 for name in ("VmHWM", "RssFile"))
-    return peak - mapped
+    return process_bytes(server, "VmHWM") - process_bytes(server, "RssFile")
+
+
+def process_bytes(server, name):
+    return int(re.search(rf"{name}:\s+(\d+)", Path(f"/proc/{server.pid}/status").read_text())[1]) << 10
+
+
+@pytest.fixture
+def descriptors():
+    """Allows more than the usual 1,024 open files."""
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limits[1], limits[1]))
+    yield
+    resource.setrlimit(resource.RLIMIT_NOFILE, limits)
 
 
 class WithoutCredit(Channel):
@@ -127,12 +141,12 @@ def test_one_snapshot_too_many_is_refused_at_once(limited):
     assert sum(len(part.blob) for part in client.snapshot()) > 10_000_000
 
 
-def test_idle_connections_keep_nobody_out(limited):
+def test_idle_connections_keep_nobody_out(limited, descriptors):
     server, client = limited
     with ExitStack() as stack:
         for _ in range(10):
             stack.enter_context(client.watch()).create(b"k")
-        for _ in range(800):
+        for _ in range(1500):
             with suppress(CallError):
                 stack.callback(Channel(server.host, server.port).socket.close)
         wait_until(lambda: "memory budget" in server.log(), "connections have filled their share")
@@ -141,6 +155,52 @@ def test_idle_connections_keep_nobody_out(limited):
             newcomer.wait_ready(20)
             newcomer.put(b"k", b"through a new one")
         assert "closed an idle connection" in server.log()
+
+
+@pytest.mark.parametrize("security, is_grpc, count", [
+    ("plain", False, 400), ("plain", True, 200), ("tls", False, 150), ("mutual", True, 100)])
+def test_a_connection_is_charged_what_it_costs(security, is_grpc, count, tmp_path):
+    certificates = None if security == "plain" else make_certificates(tmp_path)
+    metrics = f"http://127.0.0.1:{free_port()}"
+    flags = [f"--martlet-memory-limit={LIMIT}", f"--listen-metrics-urls={metrics}"]
+    server = Server(flags, certificates=certificates, client_cert_auth=security == "mutual")
+    with server, ExitStack() as stack:
+        def usage():
+            text = requests.get(f"{metrics}/metrics", timeout=20).text
+            charged = float(re.search(r"^martlet_memory_client_bytes (\S+)", text, re.MULTILINE)[1])
+            return charged, process_bytes(server, "RssAnon")
+
+        clients = Clients(server, stack)
+        # The first connections reuse memory that the start has freed.
+        IdleWatchers(security, is_grpc, 50).run(clients)
+        before = usage()
+        IdleWatchers(security, is_grpc, count).run(clients)
+        charged, resident = (after - earlier for earlier, after in zip(before, usage(), strict=True))
+        print(f"per connection: {charged // count} bytes charged, {resident // count} resident")
+        assert 0.8 < charged / resident < 1.7
+
+
+@pytest.mark.parametrize("is_grpc", [True, False], ids=["grpc", "http"])
+def test_a_member_full_of_watchers_serves_probes_and_operators(is_grpc, descriptors):
+    with Server([f"--martlet-memory-limit={64 << 20}"]) as server, ExitStack() as stack:
+        clients = Clients(server, stack)
+        with suppress(*FAILURES):
+            for _ in range(1000):
+                clients.watch(is_grpc)
+        wait_until(lambda: "memory budget" in server.log(), "watchers have filled their share")
+        # HTTP watchers take the reserved slots too, and keep them for a second.
+        time.sleep(0 if is_grpc else 1)
+        clients.check_health()
+        finding("memory-shortage", f"--endpoints={server.endpoint}", saying="refused a")
+
+
+@pytest.mark.timed  # a client that is starved for two seconds is slow
+@pytest.mark.parametrize("is_watching", [True, False], ids=["watch", "read"])
+def test_clients_on_a_slow_link_are_served_a_few_at_a_time(is_watching):
+    with Server([f"--martlet-memory-limit={64 << 20}"]) as server, ExitStack() as stack:
+        SlowLink("plain", is_watching, count=30, size=400_000, bytes_per_second=2_500_000).run(Clients(server, stack))
+        assert shortages(server, "response-queued") > 0
+        assert shortages(server, "slow-client") == 0
 
 
 @pytest.mark.timed  # its second of CPU time has to fit into the request timeout
