@@ -24,11 +24,12 @@ import Testing
     @Test("under pressure, large responses wait for unread ones, and requests do not")
     func unread() {
         let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
-        account.unreadBytes = 61 << 20
+        let transport = MemoryAccount(account.shared)
+        transport.chargeUnread(61 << 20)
         #expect(!account.admits(response: 1 << 20))
         #expect(account.admits(response: 2000) && account.admits(response: 1 << 20, canWait: false))
         #expect(account.admits(request: 1 << 20, isLightlyLoaded: true))
-        account.unreadBytes = 9 << 20
+        transport.chargeUnread(-52 << 20)
         account.charge(60 << 20)
         #expect(account.isUnderPressure && account.admits(response: 1 << 20))
     }

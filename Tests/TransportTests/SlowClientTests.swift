@@ -61,7 +61,7 @@ struct SlowClientTests {
         #expect(streams.map(\.closeCode) == [11, nil, nil])
         #expect(harness.context.memory.shared.count(of: .slowClient) == 1)
         try harness.close()
-        #expect(harness.context.memory.unreadBytes == 0)
+        #expect(harness.context.bufferedBytes == 0)
     }
 
     @Test(

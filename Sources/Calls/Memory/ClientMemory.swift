@@ -21,6 +21,8 @@ package final class ClientMemory: Sendable {
     private let used = Atomic<Int>(0)
     /// The part of `used` whose lifetime clients control: connections, streams and watches.
     private let longLived = Atomic<Int>(0)
+    /// The part of `used` that holds responses until their clients read them.
+    private let unread = Atomic<Int>(0)
     /// The usage that the process's free memory allows.
     private let residentLimit = Atomic<Int>(.max)
     private let shortages = Mutex([Int](repeating: 0, count: MemoryShortage.allCases.count))
@@ -36,6 +38,7 @@ package final class ClientMemory: Sendable {
 
     package var usedBytes: Int { used.load(ordering: .relaxed) }
     var longLivedBytes: Int { longLived.load(ordering: .relaxed) }
+    var unreadBytes: Int { unread.load(ordering: .relaxed) }
     var largeBytesMax: Int { min(threshold(percent: 80), residentLimit.load(ordering: .relaxed)) }
 
     /// The usage at which messages fill this part of the memory that long-lived allocations leave.
@@ -43,9 +46,10 @@ package final class ClientMemory: Sendable {
         capacity / 100 * percent + longLivedBytes / 100 * (100 - percent)
     }
 
-    func add(_ bytes: Int, longLived longLivedBytes: Int) {
+    func add(_ bytes: Int, longLived longLivedBytes: Int, unread unreadBytes: Int = 0) {
         used.wrappingAdd(bytes, ordering: .relaxed)
         if longLivedBytes != 0 { longLived.wrappingAdd(longLivedBytes, ordering: .relaxed) }
+        if unreadBytes != 0 { unread.wrappingAdd(unreadBytes, ordering: .relaxed) }
     }
 
     /// Lowers the threshold for large messages when the process has less free memory than the accounting suggests.

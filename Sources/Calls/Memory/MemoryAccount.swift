@@ -7,6 +7,7 @@ package final class MemoryAccount {
     package let shared: ClientMemory
     private var pending = 0
     private var pendingLongLived = 0
+    private var pendingUnread = 0
     private let pendingMax: Int
 
     package init(_ memory: ClientMemory = ClientMemory()) {
@@ -22,9 +23,11 @@ package final class MemoryAccount {
         if abs(pending) > pendingMax { flush() }
     }
 
-    /// The bytes of responses that this loop's clients have yet to read; changing it charges the difference.
-    package var unreadBytes = 0 {
-        didSet { charge(unreadBytes - oldValue) }
+    /// Charges or releases bytes of responses that clients have yet to read.
+    package func chargeUnread(_ bytes: Int) {
+        pendingUnread += bytes
+        pending += bytes
+        if max(abs(pending), abs(pendingUnread)) > pendingMax { flush() }
     }
 
     /// Charges or releases bytes for a connection, stream or watch, whose lifetime the client controls.
@@ -35,8 +38,8 @@ package final class MemoryAccount {
     }
 
     private func flush() {
-        shared.add(pending, longLived: pendingLongLived)
-        (pending, pendingLongLived) = (0, 0)
+        shared.add(pending, longLived: pendingLongLived, unread: pendingUnread)
+        (pending, pendingLongLived, pendingUnread) = (0, 0, 0)
     }
 
     private var usedBytes: Int { shared.usedBytes + pending }
@@ -62,7 +65,7 @@ package final class MemoryAccount {
     ///   - canWait: false if the caller fails the response instead of retrying it.
     package func admits(response bytes: Int, charged: Int = 0, canWait: Bool = true) -> Bool {
         guard bytes > ClientMemory.smallBytesMax else { return fits(bytes - charged, percent: 90) }
-        if canWait, unreadBytes > shared.capacity / 10, isUnderPressure { return false }
+        if canWait, shared.unreadBytes > shared.capacity / 10, isUnderPressure { return false }
         return admitsLarge(min(bytes, shared.capacity / 5) - charged)
     }
 

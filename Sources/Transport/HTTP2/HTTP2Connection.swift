@@ -55,7 +55,7 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
     }
     /// The sum of its calls' `SendQueue.retainedBytes`.
     var retainedBytes = 0 {
-        didSet { loop.memory.unreadBytes += retainedBytes - oldValue }
+        didSet { loop.memory.chargeUnread(retainedBytes - oldValue) }
     }
     var messageBytesSent = 0
     /// The bytes still to be queued for all messages started by `RPCCall.beginMessage`.

@@ -31,14 +31,14 @@ package final class LoopContext: @unchecked Sendable {
         didSet { memory.chargeLongLived((callCount - oldValue) * Limits.callBytes) }
     }
     var bufferedBytes = 0 {
-        didSet { memory.unreadBytes += bufferedBytes - oldValue }
+        didSet { memory.chargeUnread(bufferedBytes - oldValue) }
     }
     var partialBytes = 0 {
         didSet { memory.charge(partialBytes - oldValue) }
     }
     /// Bytes that HTTP/2 connections have written to their channels, and the sockets have not taken.
     var channelBytes = 0 {
-        didSet { memory.unreadBytes += channelBytes - oldValue }
+        didSet { memory.chargeUnread(channelBytes - oldValue) }
     }
     /// Open connections of any protocol.
     var connectionCount = 0
