@@ -176,7 +176,7 @@ def test_a_connection_is_charged_what_it_costs(security, is_grpc, count, tmp_pat
         before = usage()
         IdleWatchers(security, is_grpc, count).run(clients)
         charged, resident = (after - earlier for earlier, after in zip(before, usage(), strict=True))
-        print(f"per connection: {charged // count} bytes charged, {resident // count} resident")
+        print(f"per connection: {int(charged) // count} bytes charged, {resident // count} resident")
         assert 0.8 < charged / resident < 1.7
 
 

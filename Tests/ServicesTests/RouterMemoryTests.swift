@@ -59,20 +59,24 @@ import Testing
         withExtendedLifetime(held) { rig.loop.forget() }
     }
 
-    @Test("the timeout of a waiting read restarts when an earlier one gets its memory")
-    func advancingQueue() {
-        let (loop, call) = (FakeLoop(), FakeCall())
-        let queue = MemoryQueue(MemoryAccount(memory), loop, timeoutMilliseconds: 100)
-        var (admitted, results) = (0, [Bool]())
-        for number in 0..<5 {
-            queue.wait(call, until: { number < admitted }, resume: { results.append($0) })
+    @Test(
+        "a read waits longer than its timeout for clients to read earlier responses",
+        arguments: [(20, true), (60, false)])
+    func slowReaders(seconds: Int, isServed: Bool) throws {
+        let rig = try RouterRig(memory: memory)
+        #expect(put(rig, Self.large).status == .ok)
+        let transport = MemoryAccount(memory)
+        transport.chargeUnread(7 << 20)
+        let call = rig.call(.range, RangeRequest(key: Bytes("k")).encoded())
+        for second in 0...seconds {
+            rig.settle()
+            if second == seconds { transport.chargeUnread(-7 << 20) }
+            rig.loop.pass(milliseconds: 1_000)
         }
-        for step in 1...50 {
-            admitted = min(step / 8, 4)
-            loop.pass(milliseconds: 10)
-            while loop.runTurn() {}
-        }
-        #expect(results == [true, true, true, true, false])
+        rig.settle()
+        #expect(call.status == (isServed ? .ok : EtcdError.tooManyRequests.status))
+        #expect(memory.count(of: .responseQueued) > 0)
+        rig.loop.forget()
     }
 
     @Test("a list of roles waits for memory too")

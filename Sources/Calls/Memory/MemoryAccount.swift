@@ -51,21 +51,30 @@ package final class MemoryAccount {
     /// Whether clients that hold memory without making progress have to be canceled.
     package var isUnderPressure: Bool { usedBytes > shared.largeBytesMax - shared.capacity / 5 }
 
+    /// Whether canceling slow clients has freed enough; without this margin, it would free one response per check.
+    package var isRelieved: Bool { usedBytes <= shared.largeBytesMax - 2 * (shared.capacity / 5) }
+
+    /// Whether large responses have to wait until clients have read earlier ones.
+    ///
+    /// Producing them sooner would not deliver them sooner, and would take the memory that requests need.
+    package var awaitsReaders: Bool { shared.unreadBytes > shared.capacity / 10 && isUnderPressure }
+
+    /// Whether a read may build a large response whose size is not known yet.
+    package var admitsLargeResponse: Bool { !awaitsReaders && admitsLarge() }
+
     /// Whether `bytes` more still fit under the threshold for large messages.
     package func admitsLarge(_ bytes: Int = 0) -> Bool { usedBytes + bytes <= shared.largeBytesMax }
 
     /// Whether a response to a read, or watch events, of this size may be produced now.
     ///
-    /// Under pressure, a large one waits until clients have read earlier ones: producing it sooner would not deliver it
-    /// sooner, and would take the memory that requests need. An oversized response counts as at most a fifth of the
-    /// capacity; otherwise it could wait forever.
+    /// An oversized response counts as at most a fifth of the capacity; otherwise it could wait forever.
     ///
     /// - Parameters:
     ///   - charged: the bytes that the caller has already charged for the response.
     ///   - canWait: false if the caller fails the response instead of retrying it.
     package func admits(response bytes: Int, charged: Int = 0, canWait: Bool = true) -> Bool {
         guard bytes > ClientMemory.smallBytesMax else { return fits(bytes - charged, percent: 90) }
-        if canWait, shared.unreadBytes > shared.capacity / 10, isUnderPressure { return false }
+        if canWait, awaitsReaders { return false }
         return admitsLarge(min(bytes, shared.capacity / 5) - charged)
     }
 
@@ -75,9 +84,10 @@ package final class MemoryAccount {
     /// Whether the next part of a list may be read.
     ///
     /// Lists hold memory while they wait for more memory, so they could deadlock. A list whose client has read all
-    /// earlier parts may therefore use the reserve.
+    /// earlier parts may therefore use the reserve, unless other clients are about to free memory.
     package func admits(listPart bytes: Int, isDrained: Bool) -> Bool {
-        admits(response: bytes) || (isDrained && admitsLarge(bytes - reserveBytes))
+        admits(response: bytes)
+            || (isDrained && !awaitsReaders && admitsLarge(bytes - reserveBytes))
     }
 
     /// Whether the response to a write may be sent; it cannot be regenerated, so it has priority over read responses.

@@ -273,7 +273,7 @@ package final class LongReads {
     private func step(
         _ read: LongRead, _ operation: RangeOperation, _ reader: LoopReader
     ) throws(StorageError) {
-        operation.hasMemory = context.memory.admitsLarge()
+        operation.hasMemory = context.memory.admitsLargeResponse
         let progress = try reader.readResumable(
             { (_) throws(StorageError) in try operation.step() }, suspend: { operation.suspend() })
         switch progress {

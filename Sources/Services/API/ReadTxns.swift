@@ -77,7 +77,8 @@ final class ReadTxns {
         var work = 0
         // If memory is short, allow only a small response. If it turns out larger, retry when there is memory.
         let responseBytesMax = context.limits.responseBytesMax
-        let bytesMax = context.memory.admitsLarge() ? responseBytesMax : ClientMemory.smallBytesMax
+        let bytesMax =
+            context.memory.admitsLargeResponse ? responseBytesMax : ClientMemory.smallBytesMax
         let message = try context.reading { (reader, state) throws(StorageError) -> [UInt8] in
             do throws(CallFailure) {
                 try auth.authorize(call, reading: state) { (access) throws(EtcdError) in

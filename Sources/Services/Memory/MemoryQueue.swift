@@ -11,6 +11,7 @@ final class MemoryQueue {
     private struct Waiter {
         let call: any ServiceCall
         let fits: () -> Bool
+        let since: Tick
         var deadline: Tick
         let resume: (_ hasMemory: Bool) -> Void
     }
@@ -22,6 +23,8 @@ final class MemoryQueue {
     private var isScheduled = false
 
     static let intervalMilliseconds: UInt64 = 10
+    /// How long the timeout is suspended while clients read earlier responses, which is slow on a slow link.
+    static let readersMillisecondsMax: UInt64 = 30_000
 
     init(_ memory: MemoryAccount, _ environment: any LoopEnvironment, timeoutMilliseconds: UInt64) {
         (self.memory, self.environment, self.timeoutMilliseconds) = (
@@ -30,15 +33,15 @@ final class MemoryQueue {
     }
 
     /// Calls `resume` with true once `fits` returns true, or with false when the call has waited too long.
-    ///
-    /// The timeout restarts whenever an earlier waiter gets memory, so a queue that advances slowly refuses no call.
     func wait(
         _ call: any ServiceCall, until fits: @escaping () -> Bool,
         resume: @escaping (_ hasMemory: Bool) -> Void
     ) {
         memory.shared.record(.responseQueued, client: call.address)
-        let deadline = environment.now.advanced(milliseconds: timeoutMilliseconds)
-        waiters.append(Waiter(call: call, fits: fits, deadline: deadline, resume: resume))
+        let now = environment.now
+        let deadline = now.advanced(milliseconds: timeoutMilliseconds)
+        waiters.append(
+            Waiter(call: call, fits: fits, since: now, deadline: deadline, resume: resume))
         schedule()
     }
 
@@ -52,13 +55,14 @@ final class MemoryQueue {
             isScheduled = false
             let now = environment.now
             var remaining: [Waiter] = []
-            var hasAdvanced = false
+            let awaitsReaders = memory.awaitsReaders
             for var waiter in exchange(&waiters, with: []) where waiter.call.isOpen {
-                if hasAdvanced { waiter.deadline = now.advanced(milliseconds: timeoutMilliseconds) }
+                if awaitsReaders, now.since(waiter.since) < Self.readersMillisecondsMax {
+                    waiter.deadline = now.advanced(milliseconds: timeoutMilliseconds)
+                }
                 // Resuming a read runs it, so limit the time spent here; the loop must also serve other connections.
                 let hasTime = environment.now.since(now) < ReadPacer.stepMilliseconds
                 let hasMemory = hasTime && waiter.fits()
-                if hasMemory { hasAdvanced = true }
                 if hasMemory || waiter.deadline <= now {
                     waiter.resume(hasMemory)
                 } else {

@@ -47,7 +47,7 @@ extension HTTP2Connection {
             return true
         }
         var hasCanceled = false
-        for call in calls where loop.isUnderPressure {
+        for call in calls where !loop.isRelieved {
             // The server sets the pace of paused input, so count little of it: only a nearly stalled stream is slow.
             let input =
                 call.pausedInput.isEmpty

@@ -51,9 +51,13 @@ extension LoopContext {
     }
 
     /// Whether clients that hold memory without making progress have to be canceled.
-    var isUnderPressure: Bool {
-        memory.isUnderPressure || bufferedBytes > limits.outputBytesMax
-            || partialBytes > limits.partialBytesMax / 2
+    var isUnderPressure: Bool { memory.isUnderPressure || exceedsLimits }
+
+    /// Whether canceling them has freed enough memory.
+    var isRelieved: Bool { memory.isRelieved && !exceedsLimits }
+
+    private var exceedsLimits: Bool {
+        bufferedBytes > limits.outputBytesMax || partialBytes > limits.partialBytesMax / 2
     }
 
     /// Checks the clients periodically, for as long as any has unread responses or incomplete requests.
@@ -74,7 +78,7 @@ extension LoopContext {
         let holders = ((connections as [any ResponseHolder]) + accounts.values).filter {
             $0.heldBytes > ClientMemory.tinyBytesMax
         }
-        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes }) where isUnderPressure {
+        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes }) where !isRelieved {
             guard holder.cancelIfSlow(at: now) else { continue }
             memory.shared.record(.slowClient, client: holder.peer.address)
         }
