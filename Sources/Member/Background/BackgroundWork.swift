@@ -80,6 +80,8 @@ struct BackgroundWork {
     private var corruptAlarm = CorruptAlarm.none
     /// No work is due before this time.
     private var pausedUntil = Tick(milliseconds: 0)
+    /// While set, the steps that change many pages stay due, but are not taken (`ReaderPrecedence`).
+    var yieldsToReaders = false
 
     /// Ensures that corruption raises the alarm only once; the alarm then stays until an operator clears it.
     private enum CorruptAlarm {
@@ -219,7 +221,7 @@ struct BackgroundWork {
             reclamation.nextStep = reclamation.nextStep.map { max($0, later) }
         }
         if executor.isTooFullToConvert(bytesInUse: bytesInUse) { rewriting.hold(until: later) }
-        due.rewritesValues = nextRewrite(on: executor).map { $0 <= now } ?? false
+        due.rewritesValues = mayStep(at: nextRewrite(on: executor), now: now)
         due.countsQuotas = !isLogSpaceLow && nextQuotaStep(on: executor).map { $0 <= now } ?? false
         if !isFrozen || isCopying { due.initialFormat = executor.initialFormat }
         due.clearsQuotaAlarm = executor.canClearQuotaAlarm(bytesInUse: bytesInUse)
@@ -241,14 +243,14 @@ struct BackgroundWork {
             due.checkpoints = takeCheckpoints(now: now, leases: &executor.leases)
         }
         swap(&due.renewalResponses, &renewalsAwaitingCheckpoint)
-        if let step = nextCompactionStep, step <= now {
+        if mayStep(at: nextCompactionStep, now: now) {
             due.compacts = true
             nextCompactionStep = nil
-        } else if nextCompactionStep == nil, let step = defragmentation.nextStep, step <= now {
+        } else if nextCompactionStep == nil, mayStep(at: defragmentation.nextStep, now: now) {
             due.defragments = true
             defragmentation.nextStep = nil
         }
-        if let tick = reclamation.nextStep, tick <= now {
+        if mayStep(at: reclamation.nextStep, now: now) {
             due.reclaimsSpace = true
             reclamation.nextStep = nil
         }
@@ -264,13 +266,18 @@ struct BackgroundWork {
         return due
     }
 
+    /// Whether a step of bulk work that is scheduled for `time` may run now.
+    private func mayStep(at time: Tick?, now: Tick) -> Bool {
+        !yieldsToReaders && time.map { $0 <= now } ?? false
+    }
+
     /// Schedules a check whether defragmentation is needed; called near the quota or on an operator's request.
     mutating func checkDefragmentation(now: Tick) {
         if isLeading { defragmentation.nextStep = defragmentation.nextStep ?? now }
     }
 
     /// Postpones defragmentation and value rewriting.
-    mutating func pauseDefragmentation(now: Tick) {
+    private mutating func pauseDefragmentation(now: Tick) {
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
         defragmentation.nextStep = defragmentation.nextStep.map { max($0, later) }
         rewriting.hold(until: later)

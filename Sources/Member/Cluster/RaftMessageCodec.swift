@@ -4,7 +4,7 @@
 // The protobuf fields are those of Message+Bytes.swift, followed by the sender's stamp:
 //   12 the cluster's incarnation  13 whether the disk is full  14, 15 term and index of `lostThrough`
 //   16 the newest store format that the sender accepts, minus one  17* the receipts of an entry (Receipt.swift)
-//   18 the sender's memory limit in MiB  19 its free disk space in MiB, plus one
+//   18 the sender's memory limit in MiB  19 its free disk space in MiB, plus one  20 whether it has a long read
 
 internal import Etcd
 package import Raft
@@ -24,6 +24,8 @@ package struct SenderStamp: Hashable, Sendable {
     var receipts: [EntryReceipts] = []
     /// The sender's memory limit and free disk space; set only on heartbeats, vote requests and their responses.
     var capacity = MemberCapacity()
+    /// Whether the sender has a long read that bulk work would endanger (`ReaderPrecedence`).
+    var hasLongReader = false
 }
 
 /// A Raft message as it is sent: its fields, its entries, and the sender's stamp.
@@ -87,6 +89,7 @@ package struct RaftMessageFields: WireMessage, Hashable {
             case 17: try reader.messages(field, into: &stamp.receipts)
             case 18: stamp.capacity.memoryMebibytes = UInt32(clamping: try reader.uint64(field))
             case 19: stamp.capacity.diskMebibytes = UInt32(clamping: try reader.uint64(field))
+            case 20: stamp.hasLongReader = try reader.bool(field)
             default: try reader.skip(field)
             }
         }
@@ -112,6 +115,7 @@ package struct RaftMessageFields: WireMessage, Hashable {
         for receipts in stamp.receipts { writer.message(17, receipts) }
         writer.uint64(18, UInt64(stamp.capacity.memoryMebibytes))
         writer.uint64(19, UInt64(stamp.capacity.diskMebibytes))
+        writer.bool(20, stamp.hasLongReader)
     }
 }
 

@@ -79,6 +79,12 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The size of page versions above which readers of old states are canceled.
     package var pinnedBytes: Int { share(7, atMost: PageLimits.copiedOverlayBytesMax) }
 
+    /// The size of page versions from which background work yields to long reads.
+    ///
+    /// A list loses its pin at half of `pinnedBytes`. The margin is for the steps that the leader has begun before it
+    /// learns of the reader, so under a small limit the work yields to every long read.
+    var yieldBytes: Int { max(0, pinnedBytes / 2 - (64 << 20)) }
+
     /// The size of page versions at which a leader starts no batch and a follower accepts no entry.
     var versionBytes: Int { share(6, atMost: 1 << 30) }
 

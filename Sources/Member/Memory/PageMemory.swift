@@ -69,7 +69,4 @@ struct PageMemory {
         return waited < ReplicaLimits.overlayPauseMilliseconds
             && usage.dirtyBytes > throttleBytes
     }
-
-    /// Whether a reader, such as a snapshot, pins an old state while versions take over a sixteenth of their limit.
-    var hasOldReaderPressure: Bool { usage.overlayBytes > bytesMax / 16 && usage.hasOldReader }
 }

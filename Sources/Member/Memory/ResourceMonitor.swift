@@ -19,6 +19,7 @@ final class ResourceMonitor: ReplicaPart {
     /// Set when writes wait for a checkpoint to free memory; cleared by `takeCheckpointRequest`.
     private var wantsCheckpoint = false
     private var quotaMonitor = QuotaMonitor()
+    private var readers = ReaderPrecedence()
 
     init(_ context: ReplicaContext, space: DiskSpaceMonitor) {
         self.context = context
@@ -30,6 +31,9 @@ final class ResourceMonitor: ReplicaPart {
     /// Records what a peer reports about its resources.
     func note(_ stamp: SenderStamp, of member: MemberID) {
         diskSpace.note(member, isFull: stamp.isDiskFull)
+        readers.note(
+            hasReader: stamp.hasLongReader, on: member,
+            expires: now.advanced(milliseconds: settings.electionTimeoutMilliseconds))
         if stamp.capacity != MemberCapacity() {
             capacity.note(stamp.capacity, of: member, among: node.membership.members)
         }
@@ -63,6 +67,21 @@ final class ResourceMonitor: ReplicaPart {
     func takeCheckpointRequest() -> Bool {
         defer { wantsCheckpoint = false }
         return wantsCheckpoint
+    }
+
+    /// Checks whether this member has a long read that bulk work would endanger, which its messages then announce.
+    func checkReaders() {
+        let hasReader = pages.hasLongReader && pages.overlayBytes >= settings.memory.yieldBytes
+        if status.hasLongReader != hasReader { status.hasLongReader = hasReader }
+        readers.update(hasLocalReader: hasReader, now: now)
+    }
+
+    /// Whether bulk work has to wait for a long read on some member.
+    ///
+    /// It does not wait while writes depend on the space that it frees.
+    func yieldsToReaders(hasQuotaAlarm: Bool) -> Bool {
+        guard readers.yields, !hasQuotaAlarm, !diskSpace.isFull else { return false }
+        return status.bytesInUse <= settings.executor.quotaBytes.map(QuotaThresholds.low) ?? .max
     }
 
     // MARK: disk space

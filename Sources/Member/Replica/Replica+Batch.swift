@@ -37,12 +37,8 @@ extension Replica {
                 for request in chunk { responder.fail(request.origin, .noSpace) }
                 return
             }
-            // Pause defragmentation while a reader, such as a snapshot, pins old pages: moving pages would soon
-            // exceed `MemoryBudget.pinnedBytes` and cancel it. Do not pause during a quota alarm, or a stalled
-            // reader could keep defragmentation from ever clearing the alarm.
-            if !tip.executor.hasQuotaAlarm, resources.pageMemory.hasOldReaderPressure {
-                background.pauseDefragmentation(now: now)
-            }
+            background.yieldsToReaders = resources.yieldsToReaders(
+                hasQuotaAlarm: tip.executor.hasQuotaAlarm)
             let due =
                 isIsolated
                 ? DueWork()

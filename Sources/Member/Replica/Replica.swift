@@ -230,6 +230,7 @@ package final class Replica: ReplicaPart {
             if try resources.checkDiskSpace(leadingSince: leadership?.since) {
                 background.diskChanged(isFull: resources.diskSpace.isFull)
             }
+            resources.checkReaders()
             try checkLeadership()
             integrity.checkForCorruption()
             repairIfDue()

@@ -31,6 +31,7 @@ package final class SharedStatus: Sendable {
     private let atomicLocalCorruption = Atomic<Bool>(false)
     private let atomicReadErrors = Atomic<UInt8>(0)
     private let atomicDiskFull = Atomic<Bool>(false)
+    private let atomicLongReader = Atomic<Bool>(false)
     private let atomicStalled = Atomic<Bool>(false)
     private let atomicStoreFailed = Atomic<Bool>(false)
     private let atomicHungLoop = Atomic<Int>(-1)
@@ -224,10 +225,17 @@ package final class SharedStatus: Sendable {
         set { atomicHungLoop.store(newValue ?? -1, ordering: .relaxed) }
     }
 
+    /// Whether this member has a long read that bulk work would endanger (`ReaderPrecedence`).
+    var hasLongReader: Bool {
+        get { atomicLongReader.load(ordering: .relaxed) }
+        set { atomicLongReader.store(newValue, ordering: .relaxed) }
+    }
+
     /// The sender metadata that is attached to this member's messages.
     package var stamp: SenderStamp {
         SenderStamp(
-            incarnation: incarnation, isDiskFull: isDiskFull, acceptedFormat: acceptedFormat)
+            incarnation: incarnation, isDiskFull: isDiskFull, acceptedFormat: acceptedFormat,
+            hasLongReader: hasLongReader)
     }
 
     /// This member's memory limit and free disk space.

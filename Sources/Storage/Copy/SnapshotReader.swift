@@ -165,7 +165,7 @@ extension PageStore {
             unpinCopy(slot)
             throw .recovering
         }
-        readers.leave(slot)
+        readers.suspend(slot)
         return (slot, state)
     }
 

@@ -99,7 +99,7 @@ public final class StoreReader {
     /// The open transaction keeps its pinned state, and the page versions that this state needs stay in memory. No
     /// statement may be active, because an active statement holds pointers into page buffers.
     public func suspend() {
-        file.pointee.store._withUnsafeGuaranteedRef { $0.readers.leave(file.pointee.slot) }
+        file.pointee.store._withUnsafeGuaranteedRef { $0.readers.suspend(file.pointee.slot) }
     }
 
     /// Protects the page buffers from reuse again after `suspend`; call before the next read.

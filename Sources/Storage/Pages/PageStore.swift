@@ -125,6 +125,9 @@ public final class PageStore: @unchecked Sendable {
     /// Bytes of the pages that the next checkpoint would write; any thread.
     public var dirtyBytes: Int { withLock { $0.dirty.count * PageLimits.pageBytes } }
 
+    /// Whether a reader that works in steps, such as a snapshot or a long list, pins a state; any thread.
+    public var hasLongReader: Bool { readers.hasLongPin }
+
     /// Once page versions take more bytes than this, readers of old states must release their pins.
     public var pinnedBytesMax: Int { options.pinnedBytesMax }
 

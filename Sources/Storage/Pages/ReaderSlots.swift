@@ -17,6 +17,8 @@ struct ReaderSlot: ~Copyable {
     var isAllocated = false
     /// See `Connection.isOverdue`; only the owner's thread uses it.
     var isOverdue = false
+    /// Whether the pin outlasts one step of its reader, as that of a snapshot or a long list does.
+    let isLong = Atomic<Bool>(false)
     /// The number of pages read from the file for this reader; only the owner's thread uses it.
     var pageLoads = 0
     private var padding: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)
@@ -94,6 +96,20 @@ struct ReaderSlots: ~Copyable {
             oldest = min(oldest, slots[position].pin.load(ordering: .sequentiallyConsistent))
         }
         return oldest
+    }
+
+    /// Whether a reader that works in steps has pinned a state.
+    var hasLongPin: Bool {
+        (0..<used.load(ordering: .relaxed)).contains {
+            slots[$0].isLong.load(ordering: .relaxed)
+                && slots[$0].pin.load(ordering: .relaxed) != ReaderSlot.idle
+        }
+    }
+
+    /// Leaves the epoch between two steps of a read, whose pin stays.
+    func suspend(_ slot: UnsafeMutablePointer<ReaderSlot>) {
+        slot.pointee.isLong.store(true, ordering: .relaxed)
+        leave(slot)
     }
 
     /// All pinned indexes below `index`, ascending; call under the store's lock.

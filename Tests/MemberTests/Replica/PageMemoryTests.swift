@@ -60,14 +60,4 @@ private final class FakeUsage: PageUsage {
         usage.dirtyBytes = ReplicaLimits.overlayBytesMax + 1
         #expect(memory.delaysBatch(after: pause - 1) && !memory.delaysBatch(after: pause))
     }
-
-    @Test("memory: an old reader causes pressure once page versions exceed a threshold")
-    func copies() {
-        (usage.overlayBytes, usage.hasOldReader) = (6, true)
-        #expect(!memory.hasOldReaderPressure)
-        usage.overlayBytes = 7
-        #expect(memory.hasOldReaderPressure)
-        usage.hasOldReader = false
-        #expect(!memory.hasOldReaderPressure)
-    }
 }

@@ -88,6 +88,7 @@ final class ReaderFailure {
 extension PageStore {
     /// Enters the current epoch and pins the committed state in `slot`; nil before recovery is complete.
     func pinCommitted(_ slot: UnsafeMutablePointer<ReaderSlot>) -> StoreState? {
+        slot.pointee.isLong.store(false, ordering: .relaxed)
         readers.enter(slot)
         if let state = published.pin(in: slot) { return state }
         readers.leave(slot)
