@@ -29,11 +29,18 @@ public struct RPCStatus: Error, Equatable, Sendable {
     public var code: GRPCCode
     /// The human-readable message; Transport percent-encodes it on the wire.
     public var message: String
+    /// The limit that caused a refusal, for operators; clients never see it, and comparisons ignore it.
+    package var limit: ExceededLimit?
 
     /// Makes a status from a code and a text.
     public init(_ code: GRPCCode, _ message: String = "") {
         self.code = code
         self.message = message
+    }
+
+    /// Compares the code and the message.
+    public static func == (left: RPCStatus, right: RPCStatus) -> Bool {
+        left.code == right.code && left.message == right.message
     }
 
     /// The status of a call that succeeded.

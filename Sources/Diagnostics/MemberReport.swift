@@ -85,6 +85,8 @@ package struct MemberReport: FieldMessage {
     package var memoryLimitBytes: Int64 = 0
     /// The names of the memory shortages of the last minute.
     package var memoryShortages: [String] = []
+    /// The limits behind those of `memoryShortages` that the replica or the leader caused.
+    var exceededLimits: [LimitReport] = []
     /// Nil if the cluster has no archive.
     package var archive: ArchiveProgress?
     /// The round of the request that this report responds to; 0 in an unsolicited report.
@@ -180,6 +182,7 @@ package struct MemberReport: FieldMessage {
         try fields.field(47, &supervisor)
         try fields.field(48, &quotas)
         try fields.field(49, &space)
+        try fields.field(50, &exceededLimits)
     }
 }
 

@@ -20,24 +20,40 @@ extension Survey {
     }
 
     private var memoryShortage: Finding? {
-        let evidence = reporting.flatMap { name, report in
-            report.memoryShortages.map { cause in
+        var evidence: [String] = []
+        var lacksMemory = false
+        for (name, report) in reporting {
+            for cause in report.memoryShortages {
                 let text =
                     MemoryShortage.allCases.first { $0.name == cause }?.text
                     ?? "reports \"\(cause)\""
-                return
-                    "\(name) \(text) in the last minute, with a limit of \(Units.mebibytes(report.memoryLimitBytes))."
+                let limit = report.limit(behind: cause)
+                let reason =
+                    limit.map(reason(for:))
+                    ?? "with a limit of \(Units.mebibytes(report.memoryLimitBytes))"
+                evidence.append("\(name) \(text) in the last minute, \(reason).")
+                if limit?.dependsOnMemory ?? true { lacksMemory = true }
             }
         }
         guard !evidence.isEmpty else { return nil }
         let short = members.filter { $0.report?.memoryShortages.isEmpty == false }
         let logs = logs(of: short, options: "-g 'memory budget'")
+        let exceeded = lacksMemory ? "the memory budget" : "a limit"
+        let remedy = lacksMemory ? "raise the memory limit of all members" : "fewer"
         return Finding(
-            .memoryShortage, .risk, "Clients have asked for more than the memory budget allows.",
+            .memoryShortage, .risk, "Clients have asked for more than \(exceeded) allows.",
             evidence: evidence,
             fix:
                 "Find the clients by the words \"memory budget\" in \(logs). Make their requests smaller, or "
-                + "raise the memory limit of all members; see Memory.md.")
+                + "\(remedy); see Memory.md.")
+    }
+
+    private func reason(for limit: ExceededLimit) -> String {
+        guard limit.member != 0 else { return "at \(limit.text)" }
+        let owner = name(of: limit.member)
+        guard limit.memoryMebibytes > 0 else { return "at \(limit.text), on \(owner)" }
+        let memory = Units.mebibytes(Int64(limit.memoryMebibytes) << 20)
+        return "at \(limit.text), which follows from \(owner)'s memory limit of \(memory)"
     }
 
     private var memoryLimit: Finding? {

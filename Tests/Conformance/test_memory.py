@@ -1,6 +1,6 @@
 """test_memory.py: what clients and operators see of a member whose memory runs short.
 
-Belongs here: one member with `--martlet-memory-limit`. Never here: cgroups and mixed loads (greedy).
+Belongs here: members with `--martlet-memory-limit`. Never here: cgroups and mixed loads (greedy).
 Source: Memory.md.
 """
 
@@ -19,7 +19,7 @@ import pytest
 import requests
 
 from client import Client, op_put, op_txn, prefix_end
-from cluster import wait_until
+from cluster import Cluster, wait_until
 from greedy.channel import CallError, Channel, framed
 from greedy.fleets import FAILURES, Clients, IdleWatchers, SlowLink
 from raw_http2 import END_HEADERS, END_STREAM, HEADERS, Connection
@@ -139,6 +139,27 @@ def test_one_snapshot_too_many_is_refused_at_once(limited):
         assert shortages(server, "snapshot-refused") > 0
     wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "the downloads have ended")
     assert sum(len(part.blob) for part in client.snapshot()) > 10_000_000
+
+
+@pytest.mark.cluster
+def test_a_refusal_names_the_member_whose_limit_caused_it():
+    with Cluster(3, flags=[f"--martlet-memory-limit={4 * LIMIT}"]) as cluster:
+        small = cluster.members[cluster.follower()]
+        small.stop()
+        small.flags = [f"--martlet-memory-limit={LIMIT}"]
+        small.start()
+        cluster.wait_agreed()
+        leader = cluster.members[cluster.leader()]
+        receiver = next(member for member in cluster.members if member not in (small, leader))
+        client = cluster.client(receiver)
+        for number in range(5):
+            client.put(b"/big/%d" % number, b"v" * 1_000_000)
+        with pytest.raises(grpc.RpcError, match="larger than max"):
+            client.delete(b"/big/", prefix_end(b"/big/"), prev_kv=True)
+        finding("memory-shortage", f"--endpoints={receiver.endpoint}",
+                saying=f"the size of a response, which follows from {small.name}'s memory limit of 128 MiB")
+        [line] = [line for line in receiver.log().splitlines() if "memory budget: refused" in line]
+        assert f"{cluster.member_id(small):x}" in line and str(LIMIT) in line
 
 
 def test_idle_connections_keep_nobody_out(limited, descriptors):

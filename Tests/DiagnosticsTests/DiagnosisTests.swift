@@ -41,6 +41,22 @@ import Testing
         #expect(finding?.fix.contains(remedy) == true)
     }
 
+    @Test(arguments: [
+        (
+            ExceededLimit(.changes, of: 3, memoryMebibytes: 64),
+            "at the limit on changes per request, which follows from n3's memory limit of 64 MiB."
+        ),
+        (ExceededLimit(.processorTime, of: 1), "at the limit on CPU time per request, on n1."),
+    ])
+    func aRefusalNamesTheLimitAndItsMember(limit: ExceededLimit, reason: String) throws {
+        let sent = reports { if $0.id == 2 { $0.add(.tooLarge, at: limit) } }
+        let survey = Survey(reports: try sent.map { try MemberReport(decoding: $0.encoded()) })
+        let finding = try #require(Diagnosis(survey).findings.first { $0.kind == .memoryShortage })
+        let event = "n2 refused a request that changes or returns too much in the last minute, "
+        #expect(finding.evidence == [event + reason])
+        #expect(finding.fix.contains("raise the memory limit") == (limit.memoryMebibytes > 0))
+    }
+
     /// The finding about member 3, which is down, when its peers report `link`.
     private func outage(_ change: (inout LinkReport) -> Void) throws -> Finding {
         var link = LinkReport(member: 3)

@@ -26,12 +26,14 @@ package final class ClientMemory: Sendable {
     /// The usage that the process's free memory allows.
     private let residentLimit = Atomic<Int>(.max)
     private let shortages = Mutex([Int](repeating: 0, count: MemoryShortage.allCases.count))
-    private let report: @Sendable (MemoryShortage, _ client: String) -> Void
+    private let report: Report
+
+    package typealias Report = @Sendable (MemoryShortage, _ client: String, ExceededLimit?) -> Void
 
     /// - Parameter report: called on any thread when a shortage cancels, refuses or queues a client's work.
     package init(
         capacity: Int = 1 << 40,
-        report: @escaping @Sendable (MemoryShortage, _ client: String) -> Void = { _, _ in }
+        report: @escaping Report = { _, _, _ in }
     ) {
         (self.capacity, self.report) = (capacity, report)
     }
@@ -62,9 +64,11 @@ package final class ClientMemory: Sendable {
     }
 
     /// Counts and reports a shortage that affected a client.
-    package func record(_ shortage: MemoryShortage, client: String) {
+    ///
+    /// - Parameter limit: nil if the cause is this member's memory for clients.
+    package func record(_ shortage: MemoryShortage, client: String, limit: ExceededLimit? = nil) {
         shortages.withLock { $0[shortage.rawValue] += 1 }
-        report(shortage, client)
+        report(shortage, client, limit)
     }
 
     package func count(of shortage: MemoryShortage) -> Int {

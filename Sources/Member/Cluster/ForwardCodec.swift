@@ -7,6 +7,7 @@
 //                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
 //                                   16 sibling count  17 standby  24 quota
 //   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
+//                                      8 exceeded limit  9 its member  10 that member's memory limit in MiB
 //
 // A round numbers the heartbeats that confirm a leader for linearizable reads. Each frame carries its sender's term and
 // round, or 0 if there is nothing to report. The leader treats those of a request like a heartbeat response.
@@ -317,6 +318,9 @@ package struct ForwardedResponseFields: WireMessage, Hashable {
     var outcome: UInt64 = 0
     var message = Bytes()
     var text = ""
+    var limitKind: UInt64 = 0
+    var limitMember: UInt64 = 0
+    var limitMebibytes: UInt64 = 0
     var term: UInt64 = 0
     var round: UInt64 = 0
 
@@ -332,6 +336,9 @@ package struct ForwardedResponseFields: WireMessage, Hashable {
             case 5: text = try reader.string(field)
             case 6: term = try reader.uint64(field)
             case 7: round = try reader.uint64(field)
+            case 8: limitKind = try reader.uint64(field)
+            case 9: limitMember = try reader.uint64(field)
+            case 10: limitMebibytes = try reader.uint64(field)
             default: try reader.skip(field)
             }
         }
@@ -345,6 +352,9 @@ package struct ForwardedResponseFields: WireMessage, Hashable {
         writer.string(5, text)
         writer.uint64(6, term)
         writer.uint64(7, round)
+        writer.uint64(8, limitKind)
+        writer.uint64(9, limitMember)
+        writer.uint64(10, limitMebibytes)
     }
 }
 
@@ -360,6 +370,9 @@ extension ForwardedResponseFields {
         case .failure(let status):
             outcome = 1 + UInt64(status.code.rawValue)
             text = status.message
+            guard let limit = status.limit ?? ExceededLimit(impliedBy: status) else { break }
+            (limitKind, limitMember) = (UInt64(limit.kind.rawValue), limit.member)
+            limitMebibytes = UInt64(limit.memoryMebibytes)
         }
     }
 
@@ -373,7 +386,11 @@ extension ForwardedResponseFields {
         default:
             guard let number = UInt8(exactly: outcome - 1), let code = GRPCCode(rawValue: number)
             else { return nil }
-            content = .failure(RPCStatus(code, text))
+            var status = RPCStatus(code, text)
+            // Set even if the leader names no limit, so that this member does not take the refusal for its own.
+            status.limit = ExceededLimit(
+                kindNumber: limitKind, member: limitMember, memoryMebibytes: limitMebibytes)
+            content = .failure(status)
         }
         return ForwardedResponse(
             sequence: sequence, index: LogIndex(index), content: content,

@@ -27,6 +27,8 @@ struct ClusterCapacity {
     private var members: [(id: MemberID, capacity: MemberCapacity)] = []
     /// The smallest known budget among the members; batches are limited by it, so that every member can apply them.
     private(set) var budget: MemoryBudget
+    /// The member whose budget that is; nil for this member.
+    private(set) var smallestPeer: MemberID?
 
     init(_ own: MemoryBudget) { (self.own, budget) = (own, own) }
 
@@ -43,6 +45,9 @@ struct ClusterCapacity {
         for (_, capacity) in members where capacity.memoryMebibytes > 0 {
             limitBytes = min(limitBytes, Int(capacity.memoryMebibytes) << 20)
         }
+        // Announcements are in whole MiB and arrive in any order, neither of which should decide between equal limits.
+        let smallest = members.filter { $0.capacity.memoryMebibytes == limitBytes >> 20 }
+        smallestPeer = limitBytes >> 20 < own.limitBytes >> 20 ? smallest.map(\.id).min() : nil
         budget = MemoryBudget(limitBytes: limitBytes)
     }
 

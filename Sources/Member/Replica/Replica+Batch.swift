@@ -182,6 +182,7 @@ extension Replica {
         if request.isFence { return responses.append(run(fence: request)) }
         let operation = request.body.kind.operation
         if operation != nil { output.note(.executing) }
+        let readWork = executor.keys.reader.work
         var succeeded = false
         defer { if let operation { output.note(.executed(operation, succeeded: succeeded)) } }
         do throws(RequestFailure) {
@@ -196,8 +197,9 @@ extension Replica {
                     to: request.origin, .message(bytes),
                     mayHaveChangedState: executor.hasChangedKeys || !request.body.changesOnlyKeys))
         } catch .refused(let error) {
-            responses.append(
-                ProposedBatch.Response(to: request.origin, .failure(executor.status(of: error))))
+            let status = refusal(
+                error, of: request, readWork: executor.keys.reader.work - readWork, on: executor)
+            responses.append(ProposedBatch.Response(to: request.origin, .failure(status)))
             // A single request's writes cannot be rolled back, so the whole batch is discarded.
             guard !executor.hasChangedKeys else {
                 throw .store(.tooLarge(what: "a request that had begun to write"))

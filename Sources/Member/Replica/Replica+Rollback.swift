@@ -79,7 +79,7 @@ extension Replica {
             // The batch had one request, which was refused after it had started to write.
             case (.tooLarge, .outcome(.failure(let refusal))?): refusal
             case (.tooLarge, _):
-                begun > 0 ? EtcdError.requestTooLarge.status : EtcdError.tooManyRequests.status
+                begun > 0 ? oversizedBatchRefusal : EtcdError.tooManyRequests.status
             case (.queueFull, _), (.recovering, _), (.busy, _): EtcdError.tooManyRequests.status
             case (.disk(.full), _): EtcdError.noSpace.status
             default: integrity.badPageStatus(error)

@@ -15,7 +15,9 @@ struct NodeMemory: Sendable {
         budget = configuration.memoryBudget
         let shortages = ShortageLog(budget, logger: logger)
         self.shortages = shortages
-        clients = ClientMemory(capacity: budget.clientBytes) { shortages.note($0, client: $1) }
+        clients = ClientMemory(capacity: budget.clientBytes) {
+            shortages.note($0, client: $1, limit: $2)
+        }
         MemoryMonitor.configureAllocator(for: budget)
         guard configuration.requestBytesMax < configuration.maxRequestBytes else { return }
         logger.warning(

@@ -10,8 +10,11 @@ internal import Synchronization
 
 /// Logs each cause at most once in ten seconds, and remembers when it last occurred; thread-safe.
 final class ShortageLog: Sendable {
+    private typealias Occurrence = (time: Tick, limit: ExceededLimit?)
+
     private let warnings: [RateLimitedWarning]
-    private let lastSeen = Mutex([Tick?](repeating: nil, count: MemoryShortage.allCases.count))
+    private let lastSeen = Mutex(
+        [Occurrence?](repeating: nil, count: MemoryShortage.allCases.count))
     private let limitBytes: Int
 
     /// How long a cause stays in the member's status report.
@@ -22,19 +25,26 @@ final class ShortageLog: Sendable {
         warnings = MemoryShortage.allCases.map { _ in RateLimitedWarning(logger, seconds: 10) }
     }
 
-    func note(_ shortage: MemoryShortage, client: String) {
+    func note(_ shortage: MemoryShortage, client: String, limit: ExceededLimit?) {
         let now = MonotonicClock.now
-        lastSeen.withLock { $0[shortage.rawValue] = now }
-        warnings[shortage.rawValue].log(
-            "memory budget: \(shortage.text)",
-            ["cause": "\(shortage.name)", "remote": "\(client)", "limit": "\(limitBytes)"], at: now)
+        lastSeen.withLock { $0[shortage.rawValue] = (now, limit) }
+        var metadata: Logger.Metadata = ["cause": "\(shortage.name)", "remote": "\(client)"]
+        if let limit {
+            metadata["exceeded"] = "\(limit.text)"
+            if limit.member != 0 { metadata["limit-of"] = "\(limit.member.idText)" }
+        }
+        let bytes = limit.map { Int($0.memoryMebibytes) << 20 } ?? limitBytes
+        if bytes > 0 { metadata["limit"] = "\(bytes)" }
+        warnings[shortage.rawValue].log("memory budget: \(shortage.text)", metadata, at: now)
     }
 
-    /// The causes of the last minute.
-    var recent: [MemoryShortage] {
-        let (times, now) = (lastSeen.withLock { $0 }, MonotonicClock.now)
-        return MemoryShortage.allCases.filter {
-            times[$0.rawValue].map { now.since($0) < Self.recentMilliseconds } ?? false
+    /// The causes of the last minute, each with the limit of its last occurrence.
+    var recent: [(shortage: MemoryShortage, limit: ExceededLimit?)] {
+        let (seen, now) = (lastSeen.withLock { $0 }, MonotonicClock.now)
+        return MemoryShortage.allCases.compactMap { shortage in
+            guard let last = seen[shortage.rawValue], now.since(last.time) < Self.recentMilliseconds
+            else { return nil }
+            return (shortage, last.limit)
         }
     }
 }

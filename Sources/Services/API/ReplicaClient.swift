@@ -195,7 +195,7 @@ package final class ReplicaClient {
         }
         guard let (call, _, isProposal) = table.take(ticket) else { return }
         chargeWaiting()
-        if let shortage = MemoryShortage(status) { context.note(shortage, of: call) }
+        context.note(refusal: status, of: call)
         if isProposal, status.code == .unavailable { context.status.countFailedProposals(1) }
         end(call, status)
     }

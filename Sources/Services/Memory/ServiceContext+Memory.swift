@@ -4,6 +4,7 @@
 package import Calls
 internal import Etcd
 internal import Member
+internal import Raft
 
 extension ServiceContext {
     /// Charges a request's memory to its call, or throws if it does not fit.
@@ -56,6 +57,14 @@ extension ServiceContext {
 
     func note(_ shortage: MemoryShortage, of call: any ServiceCall) {
         memory.shared.record(shortage, client: call.address)
+    }
+
+    /// Records a refusal by this member's replica or by the leader, if a limit caused it.
+    func note(refusal: RPCStatus, of call: any ServiceCall) {
+        guard let shortage = MemoryShortage(refusal) else { return }
+        var limit = refusal.limit ?? ExceededLimit(impliedBy: refusal, of: identity.member.rawValue)
+        if limit?.member == 0 { limit?.member = status.leader?.rawValue ?? 0 }
+        memory.shared.record(shortage, client: call.address, limit: limit)
     }
 }
 

@@ -171,7 +171,7 @@ final class MemberObserver: Sendable {
         report.uptimeSeconds = Int64(MonotonicClock.now.since(began) / 1000)
         report.recentError = sink.recentError ?? ""
         report.memoryLimitBytes = Int64(memory?.budget.limitBytes ?? 0)
-        report.memoryShortages = memory?.shortages.recent.map(\.name) ?? []
+        for (shortage, limit) in memory?.shortages.recent ?? [] { report.add(shortage, at: limit) }
         report.space = space.report
         report.restart = restartChecker.request()
         report.quotas = metrics.quotas.report
