@@ -19,7 +19,7 @@ import pytest
 import requests
 
 from client import Client, op_put, op_txn, prefix_end
-from cluster import Cluster, wait_until
+from cluster import STEADY, Cluster, wait_until
 from greedy.channel import CallError, Channel, framed
 from greedy.fleets import FAILURES, Clients, IdleWatchers, SlowLink
 from raw_http2 import END_HEADERS, END_STREAM, HEADERS, Connection
@@ -139,6 +139,28 @@ def test_one_snapshot_too_many_is_refused_at_once(limited):
         assert shortages(server, "snapshot-refused") > 0
     wait_until(lambda: Scrape(server)["martlet_memory_client_bytes"] < 1 << 20, "the downloads have ended")
     assert sum(len(part.blob) for part in client.snapshot()) > 10_000_000
+
+
+@pytest.mark.cluster
+def test_a_compaction_waits_for_a_snapshot_on_a_follower():
+    with Cluster(3, flags=[f"--martlet-memory-limit={64 << 20}", *STEADY]) as cluster:
+        leader, follower = cluster.members[cluster.leader()], cluster.members[cluster.follower()]
+        client = cluster.client(leader)
+        # Every page gets a row that the compaction removes, and they are twice what a snapshot may keep in memory.
+        for step in (1, 3):
+            for first in range(0, 15_000, 120 * step):
+                keys = range(first, first + 120 * step, step)
+                client.txn(success=[op_put(b"%05d" % number, os.urandom(1000)) for number in keys])
+        channel, sizes = Channel(follower.host, follower.port, window=65_536), []
+        with channel.socket:
+            call = channel.start("/etcdserverpb.Maintenance/Snapshot", framed(b""),
+                                 lambda part: sizes.append(len(part)))
+            channel.pump(lambda: bool(sizes))
+            client.compact(client.put(b"k").header.revision)
+            time.sleep(3)
+            channel.pump(lambda: call.is_done)
+        assert call.error is None and sum(sizes) > 20_000_000
+        wait_until(lambda: "finished compaction" in leader.log(), "the compaction continues")
 
 
 @pytest.mark.cluster
