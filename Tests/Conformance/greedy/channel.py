@@ -96,20 +96,21 @@ class Channel(Connection):
         if not call.is_done:
             call.outgoing, self._sending[call.stream] = memoryview(body), call
 
-    def unary(self, path: str, message: bytes) -> memoryview:
+    def unary(self, path: str, message: bytes, hang_seconds: float = HANG_SECONDS) -> memoryview:
         responses: list[memoryview] = []
         call = self.start(path, framed(message), responses.append)
-        self.pump(lambda: call.is_done)
+        self.pump(lambda: call.is_done, hang_seconds=hang_seconds)
         if call.error:
             raise call.error
         return responses[0]
 
-    def pump(self, until: Callable[[], bool] = lambda: False, seconds: float = float("inf")) -> None:
+    def pump(self, until: Callable[[], bool] = lambda: False, seconds: float = float("inf"),
+             hang_seconds: float = HANG_SECONDS) -> None:
         """Sends and receives until the condition holds, all calls are done, or the time is over."""
         self._progress = time.monotonic()
         deadline = self._progress + seconds
         while self.calls and not until() and (now := time.monotonic()) < deadline:
-            if now - self._progress > HANG_SECONDS:
+            if now - self._progress > hang_seconds:
                 raise Hang(", ".join(sorted({call.path for call in self.calls.values()})))
             try:
                 self._flush()

@@ -16,7 +16,7 @@ from typing import TypeVar
 from google.protobuf.message import Message
 
 from cluster import Member
-from greedy.channel import DEFAULT_WINDOW, Call, CallError, Channel
+from greedy.channel import DEFAULT_WINDOW, HANG_SECONDS, Call, CallError, Channel
 from greedy.fields import Fields
 from greedy.keys import MB, SHARED, KeySet, Shape
 from greedy.report import MASS_DELETION, Report
@@ -25,6 +25,8 @@ from schema import pb
 # Above this size the history is compacted. Running actions add to it, up to about 300 MB.
 COMPACTION_BYTES = 200 * MB
 RETRY_SECONDS = 30.0
+# How long a physical compaction may wait for the snapshots and lists of other jobs (MemoryBudget.md).
+YIELD_SECONDS = 600.0
 # After these errors a write was certainly not applied.
 NOT_APPLIED = ("too many requests", "leader changed", "no leader", "no connection available", "cannot connect")
 # etcd's clients can do nothing sensible with these.
@@ -102,7 +104,9 @@ class Job:
     def call(self, method: str, request: Message) -> Fields:
         """A unary call to the job's member."""
         channel, self._channel = self._channel or self.connect(), None
-        response = channel.unary(path(method), request.SerializeToString())
+        is_physical = isinstance(request, pb.CompactionRequest) and request.physical
+        hang_seconds = HANG_SECONDS + (YIELD_SECONDS if is_physical else 0)
+        response = channel.unary(path(method), request.SerializeToString(), hang_seconds)
         self._channel = channel
         return Fields(response)
 
