@@ -29,6 +29,8 @@ public final class ConnectionLoad: @unchecked Sendable {
     public var byteCount = 0
     /// The number of lease keepalives waiting for the replica.
     package var keepAliveCount = 0
+    /// Identifies the connection within its member, for fair queuing; 0 until its first write.
+    package var number: UInt64 = 0
     /// The server's usage statistics for this connection's client.
     package var account: AnyObject?
 

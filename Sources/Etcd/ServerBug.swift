@@ -189,7 +189,7 @@
         case transferInterleaves
         /// A revision that is streamed loses its second event.
         case transferLosesEvent
-        /// The small requests of a burst are queued twice when they overtake its large requests.
+        /// Requests are queued twice when they overtake others in the fair queue.
         case promotedRequestRepeated
         /// A request that bypasses the forwarding window also stays in the queue.
         case passingRequestRepeated

@@ -5,7 +5,7 @@
 //
 //   requests: 1 request*   request: 1 sequence  2 kind  3 message  4 nonce  5 user  6 auth revision  7 term  8 round
 //                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
-//                                   16 sibling count  17 standby  24 quota
+//                                   16 no longer used  17 standby  18 quota  19 connection
 //   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //                                      8 exceeded limit  9 its member  10 that member's memory limit in MiB
 //
@@ -99,7 +99,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var isFence = false
     var isRetry = false
     var isBurst = false
-    var siblingCount: UInt64 = 0
+    var connection: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -121,9 +121,9 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 13: isRetry = try reader.bool(field)
             case 14: isBurst = try reader.bool(field)
             case 15: if try reader.bool(field) { extendedKind = .archive }
-            case 16: siblingCount = try reader.uint64(field)
             case 17: if try reader.bool(field) { extendedKind = .standby }
-            case 24: if try reader.bool(field) { extendedKind = .quota }
+            case 18: if try reader.bool(field) { extendedKind = .quota }
+            case 19: connection = try reader.uint64(field)
             default: try reader.skip(field)
             }
         }
@@ -145,9 +145,9 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(13, isRetry)
         writer.bool(14, isBurst)
         writer.bool(15, extendedKind == .archive)
-        writer.uint64(16, siblingCount)
         writer.bool(17, extendedKind == .standby)
-        writer.bool(24, extendedKind == .quota)
+        writer.bool(18, extendedKind == .quota)
+        writer.uint64(19, connection)
     }
 }
 
@@ -161,7 +161,7 @@ extension ForwardedRequestFields {
         isFence = request.isFence
         isRetry = request.isRetry
         isBurst = request.isBurst
-        siblingCount = UInt64(request.siblingCount)
+        connection = request.connection
         message = Bytes(request.encoded)
         if let caller = request.principal.caller {
             user = Bytes(caller.name)
@@ -239,7 +239,7 @@ extension ForwardedRequestFields {
         request.isFence = isFence
         request.isRetry = isRetry
         request.isBurst = isBurst
-        request.siblingCount = UInt8(clamping: siblingCount)
+        request.connection = connection
         return request
     }
 

@@ -31,8 +31,6 @@ struct Leadership {
     let since: Tick
     /// Nil if a corrupt page prevented opening the tip.
     var tip: Tip?
-    /// How many of the next queued requests must each run in a batch of their own, because their joint batch failed.
-    private(set) var isolatedCount = 0
     /// Membership changes that wait for the previous change to commit.
     private(set) var postponed: [ReplicaRequest] = []
     /// When a reader of an old state began to block new batches by pinning too much memory; nil if none does.
@@ -43,11 +41,6 @@ struct Leadership {
     init(termStart: LogIndex, since: Tick) {
         (self.termStart, self.since) = (termStart, since)
     }
-
-    mutating func isolate(_ count: Int) { isolatedCount = max(isolatedCount, count) }
-
-    /// Records that `count` requests were taken from the front of the request queue.
-    mutating func noteTaken(_ count: Int) { isolatedCount -= min(isolatedCount, count) }
 
     /// Queues a membership change until the previous one commits; returns false if the queue is full.
     mutating func postpone(_ change: ReplicaRequest) -> Bool {

@@ -29,8 +29,9 @@ extension Replica {
             !saver.saves.isFull, !isThrottled,
             let tip
         {
-            let isIsolated = runsRequestsSingly
-            let (chunk, byteCount) = takeBatchRequests(for: tip.executor)
+            let isPause = pipeline.admitsOnlyLight(now: now)
+            let (chunk, byteCount) = takeBatchRequests(for: tip.executor, onlyLight: isPause)
+            let isIsolated = chunk.first?.isIsolated ?? false
             let logSpace = log.space
             guard logSpace.canAccept(ReplicaLimits.logReserveBytes) else {
                 // Even deletions must be written to the log first, and it has no space left.
@@ -49,14 +50,15 @@ extension Replica {
             pipeline.begin(now: now)
             let hadQuotaAlarm = tip.executor.hasQuotaAlarm
             let began = output.turnMilliseconds.total
-            let executed = try runBatch(chunk, due, on: tip)
+            try runBatch(chunk, due, on: tip)
             let mustPause = pipeline.end(afterMilliseconds: output.turnMilliseconds.total - began)
             let wasHeavy =
                 tip.executor.isBatchFull || byteCount >= resources.capacity.budget.batchBytes
-            if wasHeavy, !runsRequestsSingly {
+            if wasHeavy {
                 backlog.takeExpired(now: now, deadline: requestDeadline).forEach(responder.drop)
-                backlog.promote(afterOnlyLight: !executed.isEmpty && executed.allSatisfy(\.isLight))
             }
+            // The short batches of a pause, and those that repeat a failed one, do not show that the load has fallen.
+            backlog.isContended = wasHeavy || isPause || isIsolated && backlog.isContended
             // Read `self.tip` again: discarding a batch replaces the executor.
             if let executor = self.tip?.executor { reportQuota(executor, hadAlarm: hadQuotaAlarm) }
             // After a long batch, even a discarded one, return so that heartbeats can be handled. The next commit
@@ -81,20 +83,18 @@ extension Replica {
     }
 
     /// Takes the requests for the next batch; a membership change forms its own batch.
-    private func takeBatchRequests(for executor: Executor) -> RequestQueue.Batch {
-        let countMax = runsRequestsSingly ? 1 : ReplicaLimits.requestsPerBatchMax
+    private func takeBatchRequests(for executor: Executor, onlyLight: Bool) -> RequestQueue.Batch {
+        let countMax = ReplicaLimits.requestsPerBatchMax
         let bytesMax = resources.capacity.budget.batchBytes
-        if pipeline.admitsOnlyLight(now: now) {
-            // `isolatedCount` stays: light requests overtake a failed batch's requests, which must still run singly.
-            return backlog.takeLightBatch(countMax: countMax, bytesMax: bytesMax)
-        }
+        if onlyLight { return backlog.takeLightBatch(countMax: countMax, bytesMax: bytesMax) }
+        backlog.usage.beginRound()
+        if backlog.isContended { backlog.reorder() }
         while true {
             if mayChangeMembers, let change = leadership?.takePostponed() {
                 return ([change], change.byteCount)
             }
             guard let change = backlog.first, change.body.kind.changesMembers else { break }
             _ = backlog.popFirst()
-            leadership?.noteTaken(1)
             // Authorize now, or an unauthorized change would still cost a batch and a slot in the postponed queue.
             guard checkAuthorization(for: change, on: executor) else { continue }
             // Set the change aside, so that other requests do not wait behind it.
@@ -102,20 +102,13 @@ extension Replica {
                 responder.fail(change.origin, .tooManyRequests)
             }
         }
-        let batch = backlog.takeBatch(countMax: countMax, bytesMax: bytesMax)
-        leadership?.noteTaken(max(batch.requests.count, 1))
-        return batch
+        return backlog.takeBatch(countMax: countMax, bytesMax: bytesMax)
     }
 
-    private var runsRequestsSingly: Bool { leadership?.isolatedCount ?? 0 > 0 }
-
     /// Executes requests up to the batch's work limits, then the background work that is due; requeues the remainder.
-    ///
-    /// - Returns: the requests whose execution started.
-    @discardableResult
     func runBatch(
         _ chunk: ArraySlice<ReplicaRequest>, _ due: DueWork, on tip: Tip
-    ) throws(StorageError) -> ArraySlice<ReplicaRequest> {
+    ) throws(StorageError) {
         let executor = tip.executor
         executor.beginBatch(
             now: now, term: node.term, bytesInUse: status.bytesInUse,
@@ -129,7 +122,12 @@ extension Replica {
             try storing { () throws(StorageError) in try tip.begin.run() }
             restartDeadline(on: tip)
             while !executor.isBatchFull, let request = rest.popFirst() {
-                try run(request, on: executor, responses: &responses)
+                // Without contention, a sample suffices to tell established connections from new ones.
+                if backlog.isContended || rest.count == chunk.count - 1 {
+                    try runAndCharge(request, on: executor, responses: &responses)
+                } else {
+                    try run(request, on: executor, responses: &responses)
+                }
             }
             // Background work has a deadline of its own, or slow requests would starve it.
             let wasOverdue = tip.connection.isOverdue
@@ -138,8 +136,8 @@ extension Replica {
             if wasOverdue { tip.connection.isOverdue = true }
             encoded = try storing { () throws(StorageError) in try commit(tip) }
         } catch {
-            try abandonBatch(chunk, begun: chunk.count - rest.count, due, responses, after: error)
-            return chunk.dropLast(rest.count)
+            let begun = chunk.count - rest.count
+            return try abandonBatch(chunk, begun: begun, due, responses, after: error)
         }
         backlog.putBack(rest)
         pipeline.resetRepeatedPages()
@@ -153,7 +151,6 @@ extension Replica {
             status.counts.add(executor.takeOperations())
             respond(responses)
         }
-        return begun
     }
 
     private func restartDeadline(on tip: Tip) {
@@ -173,6 +170,20 @@ extension Replica {
         }
         if status.leadsAsSoleVoter, !pages.hasPendingChanges { return nil }
         return try writer.encode(batchOf: executor, leadingSince: leadership?.since)
+    }
+
+    /// Executes a request, and charges its connection for the counted work or the elapsed time, whichever is more.
+    private func runAndCharge(
+        _ request: ReplicaRequest, on executor: Executor, responses: inout [ProposedBatch.Response]
+    ) throws(RequestFailure) {
+        let (work, began) = (executor.workInBatch, output.turnMilliseconds.total)
+        defer {
+            let counted = (executor.workInBatch - work) * ReplicaLimits.microsecondsPerChange
+            // The clock counts whole milliseconds, so even the shortest request may see it advance by one.
+            let elapsed = (Int(output.turnMilliseconds.total - began) - 1) * 1000
+            backlog.usage.charge(request, microseconds: max(counted, elapsed))
+        }
+        try run(request, on: executor, responses: &responses)
     }
 
     private func run(

@@ -67,8 +67,7 @@ extension Replica {
         if !mayFitAlone, !due.isEmpty {
             if due.defragments { background.abandonDefragmentation() }
             // The background work may be at fault. Retry the requests, the first in its own batch to ensure progress.
-            if !requests.isEmpty { leadership?.isolate(1) }
-            backlog.putBack(requests)
+            backlog.putBack(requests, isolating: 1)
             (requests, responses) = ([], [])
         }
         output.report(.requestFailed(error))
@@ -109,8 +108,7 @@ extension Replica {
     private func retryInIsolation(
         _ requests: ArraySlice<ReplicaRequest>, _ due: DueWork
     ) throws(StorageError) {
-        backlog.putBack(requests)
-        leadership?.isolate(requests.count)
+        backlog.putBack(requests, isolating: requests.count)
         background.putBack(due)
         try resetTip()
         // Run the background work now, in its own batch; sharing one with requests could make it fail every time.

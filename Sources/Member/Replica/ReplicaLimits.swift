@@ -18,6 +18,8 @@ package enum ReplicaLimits {
     /// That many block the loop for 60 ms. Reads count too, converted to changes (`BatchWork`). Background work in a
     /// batch, including a step of compaction, has a separate budget of the same size.
     package static let changesPerBatchMax = 10_000
+    /// The time of one key change, for converting counted work into execution time.
+    static let microsecondsPerChange = 6
     /// Key changes between heartbeats within a batch: about 6 ms, far below the failover timeout even under overload.
     static let changesPerHeartbeat = 1000
     /// The time within a turn after which heartbeats are sent, however little work was counted.
@@ -113,8 +115,6 @@ package enum ReplicaLimits {
     /// A connection is lightly loaded while its waiting requests are below both limits, about an eighth of the reserve.
     static let lightLoadRequestsMax = 500
     static let lightLoadBytesMax = 2 << 20
-    /// With this many requests waiting, a connection's further ones count as a burst, which others may overtake.
-    static let burstRequestsMin = 8
     /// The burst threshold for keepalives, and the part of `highPriorityRequestsReserve` that their bursts may use.
     static let burstKeepAlivesMin = 64
     static let keepAliveBurstsReserve = 3_000
@@ -135,7 +135,7 @@ package enum ReplicaLimits {
     static let forwardedBytesMax = 64 << 20
     /// Request bytes that may await the current leader's response; low, or a slow link would delay keepalives.
     static let forwardedUnacknowledgedBytesMax = 4 << 20
-    /// Extra forwarded requests allowed for high-priority ones, and for small ones that are not part of a burst.
+    /// Extra forwarded requests allowed for high-priority ones, and for light ones that bypass the window.
     static let forwardedHighPriorityReserve = 1024
     /// Read index requests in flight; reads that arrive meanwhile share the next request.
     static let readRoundsMax = 1

@@ -11,7 +11,7 @@ internal import Raft
 /// The leader's response may never come if the connection breaks or the leader changes. A request is *traceable* if
 /// this member can then learn from the committed log whether it was executed (Forwarder.swift). If the leader
 /// stays, this member must also send a *fence*, a barrier request after which the leader refuses everything that this
-/// member sent earlier (Replica+Fence.swift). A *light* request is a small one that is not part of a burst
+/// member sent earlier (Replica+Fence.swift). A *light* request is a small one on a few single keys
 /// (`ReplicaRequest.isLight`).
 ///
 /// Invariants:
@@ -134,7 +134,7 @@ struct ForwardTable {
             send(next)
         }
         // High-priority and light requests overtake those that wait for the forwarding window.
-        _ = backlog.takePriorityRequests { next in
+        backlog.overtake { next in
             guard admits(next, bypassesWindow: next.isLight) else { return false }
             send(next, bypassesWindow: next.isLight)
             #if SIMULATION
@@ -162,7 +162,8 @@ struct ForwardTable {
             isHighPriority || bypassesWindow ? ReplicaLimits.forwardedHighPriorityReserve : 0
         let share = windowBytes
         // Tiny requests have extra slots, because a flood of larger light requests can fill the others.
-        let slots = request.isTiny ? 2 * Self.bypassMax : Self.bypassMax
+        let slots =
+            request.byteCount <= ClientMemory.tinyBytesMax ? 2 * Self.bypassMax : Self.bypassMax
         // Count a large request as at most half a window; otherwise smaller requests could overtake it forever.
         let fits =
             (bypassesWindow
@@ -204,7 +205,7 @@ struct ForwardTable {
             encoded: request.encoded, principal: request.principal,
             isLightlyLoaded: request.isLightlyLoaded,
             isFence: request.isFence, isRetry: request.isRetry, isBurst: request.isBurst,
-            siblingCount: request.siblingCount, needsTermCheck: isTraceable)
+            connection: request.connection, needsTermCheck: isTraceable)
     }
 
     /// Records whether the peer on a new connection refuses requests from other terms, and ends a pause.

@@ -18,7 +18,7 @@ package struct ForwardedRequest: Sendable {
     var isFence = false
     var isRetry = false
     var isBurst = false
-    var siblingCount: UInt8 = 0
+    var connection: UInt64 = 0
     /// Whether the request may be forwarded only to a peer that checks its term.
     ///
     /// Such a peer refuses it outside `sent.term`. Otherwise, resending it in a later term could execute it twice.

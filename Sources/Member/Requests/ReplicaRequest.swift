@@ -50,12 +50,16 @@ package struct ReplicaRequest: Sendable {
     package var expires = Tick(milliseconds: .max)
     /// When `RequestQueue.takeExpired` first saw the request; this preserves its age when the queue is reordered.
     var waitingSince = Tick(milliseconds: .max)
-    /// Whether its connection is below `lightLoadRequestsMax`, so that it may use the queue's reserve, even in a burst.
+    /// Whether its connection is below `lightLoadRequestsMax`, so that it may use the queue's reserve.
     package var isLightlyLoaded = false
-    /// Whether its connection had reached `burstRequestsMin`, a much lower count; if so, the request is not light.
+    /// Whether this is a keepalive whose connection has `burstKeepAlivesMin` others waiting.
     package var isBurst = false
-    /// How many other requests of its connection were waiting when it arrived; 0 in a burst.
-    package var siblingCount: UInt8 = 0
+    /// Whether the request must run in a batch of its own, because a batch that it shared has failed.
+    var isIsolated = false
+    /// The number of its client's connection to the receiving member, for fair queuing.
+    ///
+    /// It is 0 for high-priority and internal requests, and for those that an older release has forwarded.
+    package var connection: UInt64 = 0
     /// The body as the client sent it; empty if this member created or changed the request.
     ///
     /// Keeping it costs nothing, because the decoded keys and values are slices of the same bytes.

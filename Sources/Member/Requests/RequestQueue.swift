@@ -1,112 +1,10 @@
-// RequestQueue.swift: the queue of waiting requests, and its admission control.
-// Belongs here: ordering, byte accounting, admission. Never here: executing requests.
-// Source: Rules.md G14; Architecture.md, "The write path", 2. High-priority requests, which keep an overloaded cluster
-// working (keepalives, clearing alarms, membership changes), have reserved capacity. So do lightly loaded connections,
-// those with few requests waiting, so that one client that fills the queue cannot shut out the rest.
+// RequestQueue.swift: the queue of waiting requests.
+// Belongs here: ordering, byte accounting. Never here: capacity (Admission.swift), ranks (ConnectionUsage.swift).
+// Source: Architecture.md, "Fair queuing".
 
-package import Etcd
-internal import Calls
+internal import Etcd
 
-/// Decides whether a queue has capacity for one more request.
-package enum Admission {
-    /// Returns whether `request` fits into a queue that holds `count` requests with a total cost of `bytes`.
-    package static func admits(_ request: ReplicaRequest, count: Int, bytes: Int) -> Bool {
-        // An empty queue admits any request, whose size was already checked on arrival.
-        guard count > 0 else { return true }
-        var countMax = ReplicaLimits.queuedRequestsMax
-        var bytesMax = ReplicaLimits.queuedBytesMax
-        if request.body.kind.isHighPriority {
-            // Bursts get only part of the reserve, so one client's flood of keepalives leaves slots for other clients.
-            countMax +=
-                request.isBurst
-                ? ReplicaLimits.keepAliveBurstsReserve : ReplicaLimits.highPriorityRequestsReserve
-            bytesMax += ReplicaLimits.highPriorityBytesReserve
-        } else if request.isLightlyLoaded {
-            countMax += ReplicaLimits.lightLoadRequestsReserve
-            bytesMax += ReplicaLimits.lightLoadBytesReserve
-        }
-        return count < countMax && bytes + request.cost <= bytesMax
-    }
-}
-
-extension ConnectionLoad {
-    /// Whether the connection's next request may use the light-load reserve.
-    package var isLightlyLoaded: Bool {
-        requestCount < ReplicaLimits.lightLoadRequestsMax
-            && byteCount < ReplicaLimits.lightLoadBytesMax
-    }
-
-    /// Whether the connection has so many requests waiting that its next one counts as part of a burst.
-    package var isBurst: Bool { requestCount >= ReplicaLimits.burstRequestsMin }
-
-    /// Whether the connection's next keepalive is part of a burst.
-    package var isKeepAliveBurst: Bool { keepAliveCount >= ReplicaLimits.burstKeepAlivesMin }
-}
-
-extension ReplicaRequest {
-    /// Whether the request is small, touches single keys only, and comes from a connection with little else waiting.
-    var isLight: Bool { !isBurst && isSmall }
-
-    /// Whether the request is light and among the smallest, which go first when larger light ones flood the leader.
-    var isTiny: Bool { isLight && byteCount <= ClientMemory.tinyBytesMax }
-
-    /// Whether the request meets all conditions of `isLight`, except that it may be part of a burst.
-    fileprivate var isSmall: Bool {
-        guard isLightlyLoaded, byteCount <= ClientMemory.smallBytesMax else { return false }
-        switch body {
-        case .put(let put): return !put.ignoreValue
-        case .deleteRange(let deletion): return deletion.rangeEnd.isEmpty
-        case .txn(let txn): return txn.isLight
-        case .leaseGrant: return true
-        default: return false
-        }
-    }
-
-    /// Estimates the operations that a light request's connection has waiting, assuming that its requests are alike.
-    fileprivate var connectionWork: Int {
-        var operations = 1
-        if case .txn(let txn) = body {
-            operations = max(1, txn.compare.count + max(txn.success.count, txn.failure.count))
-        }
-        return operations * (Int(siblingCount) + 1)
-    }
-
-    /// Whether the request may overtake heavier requests that arrived earlier.
-    var hasPriority: Bool { body.kind.isHighPriority || isLight }
-}
-
-extension TxnRequest {
-    /// Whether the transaction has only a few operations on single keys, like the updates of kube-apiserver.
-    fileprivate var isLight: Bool {
-        guard compare.count + success.count + failure.count <= 8 else { return false }
-        func isLight(_ operation: RequestOp) -> Bool {
-            switch operation {
-            case .put(let put): !put.ignoreValue
-            case .range(let range): range.rangeEnd.isEmpty && range.revision == 0
-            case .deleteRange(let deletion): deletion.rangeEnd.isEmpty
-            case .txn, .none: false
-            }
-        }
-        return compare.allSatisfy(\.rangeEnd.isEmpty) && success.allSatisfy(isLight)
-            && failure.allSatisfy(isLight)
-    }
-
-    /// The memory that the compares and operations use besides their keys and values.
-    package var decodedBytes: Int {
-        var bytes =
-            compare.count * MemoryLayout<Compare>.stride
-            + (success.count + failure.count) * MemoryLayout<RequestOp>.stride
-        for case .txn(let inner) in success { bytes += inner.decodedBytes }
-        for case .txn(let inner) in failure { bytes += inner.decodedBytes }
-        return bytes
-    }
-}
-
-extension ReplicaRequest.Body {
-    var decodedBytes: Int { if case .txn(let txn) = self { txn.decodedBytes } else { 0 } }
-}
-
-/// A FIFO queue of requests that tracks their total cost.
+/// A queue of requests that tracks their total cost; first in, first out until `reorder` puts it into fair order.
 ///
 /// It uses an array rather than a `Deque`, so that a turn's input and a batch's requests move without copying.
 struct RequestQueue {
@@ -119,8 +17,10 @@ struct RequestQueue {
     private(set) var retainedBytes = 0
     /// The number of requests from this member's own clients.
     private(set) var callCount = 0
-    /// Which requests the next `promote` moves forward, in addition to the light ones.
-    private var favored = Favored.isolated
+    var usage = ConnectionUsage()
+    /// Whether the last batch reached a limit on time or bytes, so that the order of requests matters.
+    var isContended = false
+    private var putsOldestFirst = false
 
     static let retainedBytesMax = 1 << 20
 
@@ -169,49 +69,74 @@ struct RequestQueue {
         return taken
     }
 
-    /// Takes requests until a limit is reached or a membership change is next.
+    /// Takes requests until a limit is reached or a membership change is next; an isolated request is taken alone.
     mutating func takeBatch(countMax: Int, bytesMax: Int) -> Batch {
         var (end, bytes) = (start, 0)
-        let last = start + min(count, countMax)
-        while end < last, bytes < bytesMax, !items[end].body.kind.changesMembers {
+        let last = start + min(count, !isEmpty && items[start].isIsolated ? 1 : countMax)
+        while end < last, bytes < bytesMax, !items[end].body.kind.changesMembers,
+            end == start || !items[end].isIsolated
+        {
             bytes += items[end].byteCount
             end += 1
         }
         return (take(end - start), bytes)
     }
 
-    /// Like `takeBatch`, but takes only light requests, from anywhere before the first fence.
-    ///
-    /// The remaining requests keep their order, on which `Leadership.isolatedCount` relies.
+    /// Like `takeBatch`, but takes only the light requests that are next on their connections, in fair order.
     mutating func takeLightBatch(countMax: Int, bytesMax: Int) -> Batch {
+        let light = usage.fairOrder(of: movable, in: items, while: \.isLight).prefix(countMax)
+        guard !light.isEmpty else { return ([], 0) }
+        moveFirst(light)
+        return takeBatch(countMax: light.count, bytesMax: bytesMax)
+    }
+
+    /// Puts the queue into fair order.
+    ///
+    /// Every second time the oldest request goes first, because a steady stream of cheaper ones would starve it.
+    mutating func reorder() {
         let movable = movable
-        guard movable.contains(where: \.isLight) else { return ([], 0) }
-        var (light, rest, bytes) = ([ReplicaRequest](), [ReplicaRequest](), 0)
-        // Tiny requests get a batch of their own, because a flood of larger light ones would outlast the pause.
-        let hasTiny = movable.contains(where: \.isTiny)
-        for request in movable {
-            if hasTiny ? request.isTiny : request.isLight, light.count < countMax, bytes < bytesMax
-            {
-                light.append(request)
-                bytes += request.byteCount
-            } else {
-                rest.append(request)
-            }
+        var order = usage.fairOrder(of: movable, in: items)
+        if putsOldestFirst,
+            let oldest = movable.min(by: { items[$0].waitingSince < items[$1].waitingSince })
+        {
+            order = [oldest] + order.filter { $0 != oldest }
         }
-        items.replaceSubrange(movable.indices, with: light + rest)
-        return (take(light.count), bytes)
+        putsOldestFirst.toggle()
+        #if SIMULATION
+            if ServerBug.promotedRequestRepeated.isPlanted {
+                items += zip(movable, order).filter { $0 < $1 }.map { items[$1] }
+            }
+        #endif
+        moveFirst(order[...])
+    }
+
+    /// Moves the requests at `indexes` to the front, in that order; the others keep theirs.
+    private mutating func moveFirst(_ indexes: ArraySlice<Int>) {
+        items = indexes.map { items[$0] } + requests(except: indexes)
+        (start, retainedBytes) = (0, 0)
+    }
+
+    private func requests(except indexes: ArraySlice<Int>) -> [ReplicaRequest] {
+        var isKept = [Bool](repeating: true, count: items.count)
+        for index in indexes { isKept[index] = false }
+        return (start..<items.count).filter { isKept[$0] }.map { items[$0] }
     }
 
     /// The requests that may be reordered, which are those before the first fence.
     ///
     /// A fence is a barrier from a follower: after executing it, the leader refuses the requests that this follower
     /// sent earlier.
-    private var movable: ArraySlice<ReplicaRequest> { items[start...].prefix { !$0.isFence } }
+    private var movable: Range<Int> { items[start...].prefix { !$0.isFence }.indices }
 
-    mutating func putBack(_ requests: ArraySlice<ReplicaRequest>) {
+    /// Returns requests to the front.
+    ///
+    /// - Parameter isolatedCount: how many of the first ones must each run in a batch of their own.
+    mutating func putBack(_ requests: ArraySlice<ReplicaRequest>, isolating isolatedCount: Int = 0)
+    {
         guard !requests.isEmpty else { return }
         for request in requests { note(request) }
         items.replaceSubrange(..<start, with: requests)
+        for index in 0..<isolatedCount { items[index].isIsolated = true }
         (start, retainedBytes) = (0, 0)
     }
 
@@ -219,71 +144,6 @@ struct RequestQueue {
         let all = Array(items[start...])
         self = RequestQueue()
         return all
-    }
-
-    /// The requests that `promote` moves forward besides the light ones; the cases rotate, so that no kind starves.
-    private enum Favored {
-        /// A single request, followed by the small requests of bursts.
-        ///
-        /// That request is the first with high priority or, if there is none, the first that is not part of a burst.
-        case isolated
-        /// The small requests of bursts.
-        case small
-        /// The oldest request that is not small.
-        case oldest
-
-        var next: Favored {
-            switch self {
-            case .isolated: .small
-            case .small: .oldest
-            case .oldest: .isolated
-            }
-        }
-    }
-
-    /// Reorders the queue after an expensive batch, so that cheap requests do not wait behind all the expensive ones.
-    ///
-    /// Light requests move to the front, followed by the `Favored` ones. Light requests can be slow too, beside huge
-    /// keys, so their order rotates as well, and no one kind of flood can hold up the others in every round.
-    ///
-    /// - Parameter afterOnlyLight: whether that batch had only light requests. If so, the favored requests go first, or
-    ///   a steady stream of light requests would starve them.
-    mutating func promote(afterOnlyLight: Bool = false) {
-        defer { favored = favored.next }
-        let movable = movable
-        let light = movable.filter(\.isLight).sorted {
-            switch favored {
-            case .isolated:
-                ($0.isTiny ? 1 : 0, $0.waitingSince) < ($1.isTiny ? 1 : 0, $1.waitingSince)
-            case .small: ($0.connectionWork, $0.byteCount) < ($1.connectionWork, $1.byteCount)
-            case .oldest: $0.waitingSince < $1.waitingSince
-            }
-        }
-        var promoted: [ReplicaRequest] = []
-        var rest = movable.filter { !$0.isLight }
-        let index: Int? =
-            switch favored {
-            case .isolated:
-                rest.firstIndex(where: \.body.kind.isHighPriority)
-                    ?? rest.firstIndex { !$0.isBurst }
-            case .small: nil
-            case .oldest:
-                rest.indices.filter { !rest[$0].isSmall }.min {
-                    rest[$0].waitingSince < rest[$1].waitingSince
-                }
-            }
-        if let index { promoted.append(rest.remove(at: index)) }
-        if favored != .oldest {
-            promoted += rest.filter(\.isSmall)
-            #if SIMULATION
-                if ServerBug.promotedRequestRepeated.isPlanted {
-                    promoted += rest.filter(\.isSmall)
-                }
-            #endif
-            rest.removeAll(where: \.isSmall)
-        }
-        items.replaceSubrange(
-            movable.indices, with: (afterOnlyLight ? promoted + light : light + promoted) + rest)
     }
 
     /// Takes the requests whose clients have timed out; executing them all could keep a leader busy for hours.
@@ -302,21 +162,23 @@ struct RequestQueue {
         return expired
     }
 
-    /// Takes the high-priority and light requests that satisfy `isWanted`, in queue order.
-    mutating func takePriorityRequests(where isWanted: (ReplicaRequest) -> Bool) -> [ReplicaRequest]
-    {
-        guard items[start...].contains(where: \.hasPriority) else { return [] }
-        var taken: [ReplicaRequest] = []
-        var kept: [ReplicaRequest] = []
-        for request in takeAll() {
-            if request.hasPriority, isWanted(request) {
-                taken.append(request)
-            } else {
-                kept.append(request)
-            }
+    /// Offers the high-priority requests and the light ones to `send` in fair order, and removes those that it takes.
+    ///
+    /// A follower knows no execution times, so it charges the nominal ones.
+    mutating func overtake(_ send: (ReplicaRequest) -> Bool) {
+        let candidates = (start..<items.count).filter {
+            items[$0].body.kind.isHighPriority || items[$0].isLightlyLoaded && items[$0].isLight
         }
-        fill(with: kept)
-        return taken
+        guard !candidates.isEmpty else { return }
+        let sent = usage.fairOrder(of: candidates, in: items).filter { send(items[$0]) }
+        guard !sent.isEmpty else { return }
+        usage.beginRound()
+        for index in sent {
+            usage.charge(items[index], microseconds: 0)
+            forget(items[index])
+        }
+        items = requests(except: sent[...])
+        (start, retainedBytes) = (0, 0)
     }
 
     private mutating func note(_ request: ReplicaRequest) {

@@ -1,5 +1,5 @@
 // SlowBatchPause.swift: the short period after a slow batch in which the leader executes only light requests.
-// Belongs here: when that period begins and ends. Never here: which requests are light (RequestQueue.swift).
+// Belongs here: when that period begins and ends. Never here: which are light (ReplicaRequest+Cost.swift).
 // Why: a slow request may block the replica for a second. Without the pause, a small write could wait for three of
 // them: one before the write is read from the socket, one ahead of it in the queue, and one that delays its commit.
 

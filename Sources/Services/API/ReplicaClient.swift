@@ -16,6 +16,7 @@ package final class ReplicaClient {
     private var reads: ReadBatcher
     /// The memory charged for the calls in `table` and `reads`, which stay there even if their clients cancel.
     private var waitingBytes = 0
+    private var connectionCount: UInt64 = 0
     private var isSweeping = false
     private var readIndexRequestTime = Tick(milliseconds: 0)
     /// The total size of all responses that `complete` has sent.
@@ -128,8 +129,7 @@ package final class ReplicaClient {
         let kind = body.kind
         let load = kind.isHighPriority ? nil : call.load
         let isLightlyLoaded = load?.isLightlyLoaded ?? false
-        let isBurst = (body.isKeepAlive ? call.load?.isKeepAliveBurst : load?.isBurst) ?? false
-        let siblingCount = isBurst ? 0 : load?.requestCount ?? 0
+        let isBurst = body.isKeepAlive && call.load?.isKeepAliveBurst ?? false
         if !kind.isHighPriority { try admitWaiting(call) }
         let ticket = table.insert(
             call, purpose, deadline: requestDeadline,
@@ -139,7 +139,7 @@ package final class ReplicaClient {
             origin: .call(ticket), body: body, byteCount: byteCount, principal: principal,
             encoded: encoded)
         (request.isLightlyLoaded, request.isBurst) = (isLightlyLoaded, isBurst)
-        request.siblingCount = UInt8(clamping: siblingCount)
+        if let load { request.connection = number(of: load) }
         // Make the request expire somewhat before the call times out, so that the replica does not start or forward it
         // after the client has received the timeout.
         let expires = context.environment.now.advanced(
@@ -148,6 +148,15 @@ package final class ReplicaClient {
         context.environment.submit(request)
         chargeWaiting()
         scheduleSweep()
+    }
+
+    /// Returns the number of a connection, which differs from those on all event loops of this member.
+    private func number(of load: ConnectionLoad) -> UInt64 {
+        if load.number == 0 {
+            connectionCount += 1
+            load.number = connectionCount << 8 | UInt64(UInt8(truncatingIfNeeded: context.loop))
+        }
+        return load.number
     }
 
     private func admitWaiting(_ call: any ServiceCall) throws(CallFailure) {

@@ -13,7 +13,7 @@ import Testing
         let flags: [(body: ReplicaRequest.Body, tag: [UInt8])] = [
             (.v2(.empty), [0x50]), (.control(.format(.empty)), [0x58]),
             (.control(.archive(.empty)), [0x78]), (.control(.standby(.empty)), [0x88, 0x01]),
-            (.control(.quota(.empty)), [0xc0, 0x01]),
+            (.control(.quota(.empty)), [0x90, 0x01]),
         ]
         for (body, tag) in flags {
             let request = ForwardedRequest(

@@ -74,118 +74,28 @@ import Testing
         #expect(rig.replica.leaseLists.isEmpty && rig.replica.backlog.isEmpty)
     }
 
-    private static func put(_ bytes: Int, isBurst: Bool = false) -> ReplicaRequest {
+    private static func put(_ bytes: Int) -> ReplicaRequest {
         var request = ReplicaRequest(origin: .replica, body: .put("k", "v"), byteCount: bytes)
-        (request.isLightlyLoaded, request.isBurst) = (true, isBurst)
+        request.isLightlyLoaded = true
         return request
     }
 
-    @Test("a light batch takes the smallest writes first, and leaves the other requests in order")
-    func lightBatch() {
-        var queue = RequestQueue()
-        queue.append(contentsOf: [100_000, 15_000, 1, 2].map { Self.put($0) })
-        #expect(queue.takeLightBatch(countMax: 1, bytesMax: .max).requests.map(\.byteCount) == [1])
-        #expect(queue.takeAll().map(\.byteCount) == [100_000, 15_000, 2])
-    }
-
-    @Test("light requests pass a burst, and heavy ones alternate with it")
-    func order() {
-        var queue = RequestQueue()
-        queue.append(contentsOf: [1, 2, 3].map { Self.put($0, isBurst: true) })
-        queue.append(contentsOf: [50_000, 60_000, 4].map { Self.put($0) })
-        var order: [Int] = []
-        while !queue.isEmpty {
-            queue.promote()
-            order += queue.take(order.isEmpty ? 2 : 1).map(\.byteCount)
+    @Test("another connection's put passes a burst, also when forwarded", arguments: [0, 1])
+    func bystander(offset: Int) throws {
+        let (cluster, leader) = try cluster()
+        let rig = cluster[(leader + offset) % 3]
+        func send(_ body: ReplicaRequest.Body, slot: UInt32, connection: UInt64) {
+            let ticket = CallTicket(loop: 0, slot: slot, generation: 1)
+            var request = ReplicaRequest(ticket: ticket, body: body, byteCount: 64)
+            request.connection = connection
+            rig.take(request)
         }
-        #expect(order == [4, 50_000, 1, 60_000, 2, 3])
-    }
-
-    @Test("a revocation, and the small requests of a busy connection, pass heavy ones")
-    func vitalAndSmall() {
-        var queue = RequestQueue()
-        let revocation = ReplicaRequest(
-            origin: .replica, body: .leaseRevoke(LeaseRevokeRequest(id: 7)), byteCount: 2)
-        queue.append(contentsOf: [Self.put(50_000), Self.put(1, isBurst: true), revocation])
-        queue.promote()
-        #expect(queue.takeAll().map(\.byteCount) == [2, 1, 50_000])
-    }
-
-    @Test("sustained small writes do not starve the large requests of a burst")
-    func starvation() {
-        var queue = RequestQueue()
-        queue.append(contentsOf: [50_000, 60_000].map { Self.put($0, isBurst: true) })
-        var order: [Int] = []
-        for number in 1...6 {
-            queue.append(contentsOf: [number, number].map { Self.put($0, isBurst: true) })
-            queue.promote()
-            order += queue.take(1).map(\.byteCount)
-        }
-        #expect(order == [1, 1, 50_000, 2, 2, 60_000])
-    }
-
-    @Test("light requests that fill every batch do not starve the others")
-    func starvationByLight() {
-        var queue = RequestQueue()
-        queue.append(contentsOf: [Self.put(50_000), Self.put(60_000, isBurst: true)])
-        queue.append(Self.put(2, isBurst: true))
-        var order: [Int] = []
-        for _ in 0..<6 {
-            queue.append(contentsOf: [1, 1].map { Self.put($0) })
-            queue.promote(afterOnlyLight: order.last == 1)
-            order += queue.take(1).map(\.byteCount)
-        }
-        #expect(order == [1, 2, 1, 50_000, 1, 60_000])
-    }
-
-    @Test("the smallest light request passes the others, which keep their order of arrival")
-    func floodOfLight() {
-        var queue = RequestQueue()
-        for (age, bytes) in [900, 800, 700, 600, 500, 20].enumerated() {
-            var request = Self.put(bytes)
-            // A short timeout must not make a request count as old.
-            request.expires = Tick(milliseconds: UInt64(bytes))
-            queue.append(request)
-            _ = queue.takeExpired(
-                now: Tick(milliseconds: UInt64(age)),
-                deadline: request.expires.advanced(milliseconds: 1000))
-        }
-        var order: [Int] = []
-        for _ in 0..<4 {
-            queue.promote()
-            order += queue.take(1).map(\.byteCount)
-        }
-        #expect(order == [900, 20, 800, 700])
-    }
-
-    @Test("a larger put passes floods of transactions and of pipelined puts, also when forwarded")
-    func modestClient() throws {
-        let puts = (0..<8).map { RequestOp.put(PutRequest(key: Bytes("k\($0)"))) }
-        let value = String(repeating: "v", count: 2000)
-        let sent: [(ReplicaRequest.Body, UInt8)] = [
-            (.txn(TxnRequest(success: puts)), 0), (.put("k", "v"), 6), (.put("k", value), 0),
-        ]
-        var (table, queue) = (ForwardTable(seed: 1), RequestQueue())
-        for (body, siblingCount) in sent {
-            var request = ReplicaRequest(origin: .replica, body: body, byteCount: 1)
-            (request.isLightlyLoaded, request.siblingCount) = (true, siblingCount)
-            let forwarded = table.add(request, leader: 1)
-            let fields = try #require(ForwardedRequestFields(forwarded))
-            queue.append(try ForwardedRequestFields(decoding: fields.encoded()).request(from: 2))
-        }
-        queue.promote()
-        queue.promote()
-        let order = queue.takeAll()
-        #expect(order[0].byteCount > 2000)
-        #expect(order.map(\.siblingCount) == [0, 6, 0])
-    }
-
-    @Test("a larger light request passes a flood of tiny ones")
-    func floodOfTiny() {
-        var queue = RequestQueue()
-        queue.append(contentsOf: [30, 20, 2000].map { Self.put($0) })
-        queue.promote()
-        #expect(queue.takeAll().map(\.byteCount) == [2000, 30, 20])
+        for slot in UInt32(0)..<30 { send(Self.writeThatReads, slot: slot, connection: 1) }
+        send(.put("b", "v"), slot: 30, connection: 2)
+        cluster.run(milliseconds: 3000)
+        let slots = rig.output.outcomes.filter { $0.ticket.generation == 1 }.map(\.ticket.slot)
+        #expect(try #require(slots.firstIndex(of: 30)) <= 4)
+        #expect(slots.filter { $0 != 30 } == Array(0..<30))
     }
 
     @Test("bursts of keepalives leave slots for other keepalives and for small writes")
@@ -205,7 +115,8 @@ import Testing
     func window() throws {
         var table = ForwardTable(seed: 1)
         table.setTarget(to: 1, windowBytes: ReplicaLimits.forwardedUnacknowledgedBytesMax)
-        let (burst, light) = (Self.put(1, isBurst: true), Self.put(15_000))
+        var (burst, light) = (Self.put(1), Self.put(15_000))
+        (burst.isBurst, light.connection) = (true, 1)
         let fields = try #require(ForwardedRequestFields(table.add(burst, leader: 1)))
         #expect(try ForwardedRequestFields(decoding: fields.encoded()).request(from: 2).isBurst)
         while table.admits(burst) { _ = table.add(burst, leader: 1) }
@@ -217,6 +128,22 @@ import Testing
         #expect(table.admits(Self.put(1), bypassesWindow: true))
         _ = table.take(passed[0])
         #expect(table.admits(light, bypassesWindow: true))
+    }
+
+    @Test("a follower gives the slots beyond a full window to the connections that used them least")
+    func windowSlots() {
+        var (table, queue) = (ForwardTable(seed: 1), RequestQueue())
+        table.setTarget(to: 1, windowBytes: 1 << 20)
+        while table.admits(Self.put(1)) { _ = table.add(Self.put(1), leader: 1) }
+        for connection in Array(repeating: UInt64(1), count: 400) + [2] {
+            var request = Self.put(1)
+            request.connection = connection
+            queue.append(request)
+        }
+        let (frame, _) = table.takeFrame(
+            from: &queue, heard: SenderState(), now: Tick(milliseconds: 0))
+        #expect(frame.count == 128 && frame.prefix(2).contains { $0.connection == 2 })
+        #expect(queue.count == 401 - 128)
     }
 
     @Test("light requests that pass do not keep a large one out")

@@ -12,18 +12,6 @@ import Testing
 @Suite struct LeadershipTests {
     private static func tick(_ milliseconds: UInt64) -> Tick { Tick(milliseconds: milliseconds) }
 
-    @Test("leadership: the requests of an oversized batch, and only those, are retried one by one")
-    func separate() {
-        var leadership = Leadership(termStart: LogIndex(5), since: Self.tick(0))
-        leadership.isolate(3)
-        leadership.isolate(1)
-        #expect(leadership.isolatedCount == 3)
-        leadership.noteTaken(1)
-        #expect(leadership.isolatedCount == 2)
-        leadership.noteTaken(9)
-        #expect(leadership.isolatedCount == 0)
-    }
-
     @Test("leadership: the queue of membership changes is bounded, and served oldest first")
     func postpone() {
         func removal(_ id: UInt64) -> ReplicaRequest {

@@ -81,6 +81,18 @@ import Testing
         #expect(queue.takeAll().map(\.byteCount) == [2, 3, 4, 5])
     }
 
+    @Test("order: the requests of a failed batch, and only those, are retried one by one")
+    func isolation() {
+        var queue = RequestQueue()
+        queue.append(contentsOf: (1...5).map { Self.put($0) })
+        queue.putBack(queue.take(2), isolating: 2)
+        queue.putBack([Self.put(6), Self.put(7)])
+        let batches = (0..<4).map { _ in
+            queue.takeBatch(countMax: 10, bytesMax: .max).requests.map(\.byteCount)
+        }
+        #expect(batches == [[6, 7], [1], [2], [3, 4, 5]])
+    }
+
     @Test("admission: bytes count, however few requests they are in")
     func bytes() {
         let big = 1 << 20
@@ -123,12 +135,13 @@ import Testing
         queue.append(contentsOf: [
             Self.put(10), renewal(1), Self.put(20), renewal(2), renewal(3),
         ])
-        var capacity = 2
-        let taken = queue.takePriorityRequests { _ in
-            capacity -= 1
-            return capacity >= 0
+        var taken: [Int] = []
+        queue.overtake { request in
+            guard taken.count < 2 else { return false }
+            taken.append(request.byteCount)
+            return true
         }
-        #expect(taken.map(\.byteCount) == [1, 2])
+        #expect(taken == [1, 2])
         #expect(queue.takeAll().map(\.byteCount) == [10, 20, 3])
     }
 

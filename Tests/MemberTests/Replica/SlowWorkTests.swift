@@ -39,7 +39,7 @@ import Testing
         let ticket = CallTicket(loop: 0, slot: 1000 + slot, generation: 0)
         var request = ReplicaRequest(
             origin: .call(ticket), body: .put(PutRequest(key: "light")), byteCount: 64)
-        request.isLightlyLoaded = true
+        request.connection = 1
         rig.take(request)
         return ticket
     }
