@@ -69,6 +69,7 @@ struct ForwardTable {
     private(set) var count = 0
     private var traceableCount = 0
     private var bypassCount = 0
+    private var bypassCountsByConnection: [UInt64: Int] = [:]
     /// The total cost of the requests in `sent`.
     private var byteCount = 0
     /// The current leader, with the number and bytes of the requests that await its response.
@@ -91,6 +92,8 @@ struct ForwardTable {
 
     /// The most light requests that may be in flight beyond the window.
     private static let bypassMax = 64
+    /// A connection with this many of them gets no more once half of the slots are taken, because they may be slow.
+    private static let bypassShare = 8
 
     /// - Parameter seed: differs between starts, so that a response from before a restart matches no new request.
     init(seed: UInt64) {
@@ -162,8 +165,11 @@ struct ForwardTable {
             isHighPriority || bypassesWindow ? ReplicaLimits.forwardedHighPriorityReserve : 0
         let share = windowBytes
         // Tiny requests have extra slots, because a flood of larger light requests can fill the others.
-        let slots =
+        var slots =
             request.byteCount <= ClientMemory.tinyBytesMax ? 2 * Self.bypassMax : Self.bypassMax
+        if bypassesWindow, bypassCountsByConnection[request.connection] ?? 0 >= Self.bypassShare {
+            slots = Self.bypassMax / 2
+        }
         // Count a large request as at most half a window; otherwise smaller requests could overtake it forever.
         let fits =
             (bypassesWindow
@@ -193,7 +199,7 @@ struct ForwardTable {
                 request: request, sequence: sequence, leader: leader, isTraceable: isTraceable,
                 bypassesWindow: bypassesWindow))
         count += 1
-        if bypassesWindow { bypassCount += 1 }
+        if bypassesWindow { countBypass(1, of: request) }
         if isTraceable { traceableCount += 1 }
         byteCount += request.cost
         if leader == target.leader {
@@ -389,9 +395,15 @@ struct ForwardTable {
         return lost
     }
 
+    private mutating func countBypass(_ change: Int, of request: ReplicaRequest) {
+        bypassCount += change
+        let count = bypassCountsByConnection[request.connection, default: 0] + change
+        bypassCountsByConnection[request.connection] = count > 0 ? count : nil
+    }
+
     private mutating func forget(_ found: Sent) {
         count -= 1
-        if found.bypassesWindow { bypassCount -= 1 }
+        if found.bypassesWindow { countBypass(-1, of: found.request) }
         if found.isTraceable { traceableCount -= 1 }
         byteCount -= found.request.cost
         guard found.leader == target.leader else { return }
@@ -433,6 +445,7 @@ struct ForwardTable {
             [], [], [], 0, 0, 0
         )
         (target.count, target.byteCount, traceableCount, bypassCount) = (0, 0, 0, 0)
+        bypassCountsByConnection = [:]
         return origins
     }
 }

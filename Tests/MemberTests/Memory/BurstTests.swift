@@ -123,6 +123,7 @@ import Testing
         var passed: [UInt64] = []
         while table.admits(light, bypassesWindow: true) {
             passed.append(table.add(light, leader: 1, bypassesWindow: true).sequence)
+            light.connection += 1
         }
         try #require(passed.count == 64)
         #expect(table.admits(Self.put(1), bypassesWindow: true))
@@ -142,8 +143,10 @@ import Testing
         }
         let (frame, _) = table.takeFrame(
             from: &queue, heard: SenderState(), now: Tick(milliseconds: 0))
-        #expect(frame.count == 128 && frame.prefix(2).contains { $0.connection == 2 })
-        #expect(queue.count == 401 - 128)
+        #expect(frame.count == 32 && frame.prefix(2).contains { $0.connection == 2 })
+        #expect(queue.count == 401 - 32)
+        // The slow requests of one connection must not take the slots that a later client needs.
+        #expect(table.admits(Self.put(15_000), bypassesWindow: true))
     }
 
     @Test("light requests that pass do not keep a large one out")
