@@ -3,6 +3,7 @@
 // Every put is looked up, so the prefixes share one array, and the search needs no reference counting.
 
 internal import Etcd
+internal import Glibc
 
 struct PrefixIndex {
     private struct Entry {
@@ -13,6 +14,8 @@ struct PrefixIndex {
 
     private var bytes: [UInt8] = []
     private var entries: [Entry] = []
+    /// How many entries did not sort after the last key.
+    private var lastCount = 0
 
     /// - Parameter prefixes: in ascending order; they may repeat.
     init(_ prefixes: [Bytes] = []) {
@@ -25,29 +28,33 @@ struct PrefixIndex {
     }
 
     /// The position of the key's longest prefix.
-    func longest(of key: UnsafeRawBufferPointer) -> Int? {
-        bytes.withUnsafeBytes { bytes in
-            func prefix(_ position: Int) -> UnsafeRawBufferPointer {
-                UnsafeRawBufferPointer(rebasing: bytes[entries[position].range])
+    mutating func longest(of key: UnsafeRawBufferPointer) -> Int? {
+        let (found, count) = bytes.withUnsafeBytes { [entries, lastCount] bytes -> (Int?, Int) in
+            /// Zero if the entry is a prefix of the key, and positive if it sorts after the key.
+            func order(_ position: Int) -> Int32 {
+                let range = entries[position].range
+                guard let start = bytes.baseAddress, let keyStart = key.baseAddress else {
+                    return 1
+                }
+                let order = memcmp(start + range.lowerBound, keyStart, min(range.count, key.count))
+                return order == 0 && range.count > key.count ? 1 : order
             }
             var (low, high) = (0, entries.count)
+            // A put is looked up twice in a row, to admit it and to count it.
+            if lastCount > 0, order(lastCount - 1) == 0, lastCount == high || order(lastCount) > 0 {
+                return (lastCount - 1, lastCount)
+            }
             while low < high {
                 let middle = (low + high) / 2
-                if Bytes.order(prefix(middle), key) > 0 { high = middle } else { low = middle + 1 }
+                if order(middle) > 0 { high = middle } else { low = middle + 1 }
             }
             // Every prefix of the key is also a prefix of the last entry that does not sort after it.
             var position = low - 1
-            while position >= 0 {
-                let candidate = prefix(position)
-                if Bytes.order(
-                    candidate, UnsafeRawBufferPointer(rebasing: key.prefix(candidate.count))) == 0
-                {
-                    return position
-                }
-                position = entries[position].outer
-            }
-            return nil
+            while position >= 0, order(position) != 0 { position = entries[position].outer }
+            return (position < 0 ? nil : position, low)
         }
+        lastCount = count
+        return found
     }
 
     /// The position of the next shorter, or equal, prefix of a prefix.

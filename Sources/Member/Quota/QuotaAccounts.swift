@@ -12,9 +12,9 @@ final class CountedRule {
     var gap: Range<Int64>
     /// The next rule whose prefix covers this one's.
     fileprivate(set) var outer: CountedRule?
-    /// The account of the rule's own prefix, which needs no hashing, and those of its children.
-    fileprivate var own: CachedAccount?
-    fileprivate var children: [Bytes: CachedAccount] = [:]
+    fileprivate var accounts: [Bytes: CachedAccount] = [:]
+    /// The account that was used last, which is found without hashing.
+    fileprivate var recent: CachedAccount?
 
     init(_ limits: QuotaRule, id: Int64, gap: Range<Int64>) {
         (self.limits, self.id, self.gap) = (limits, id, gap)
@@ -73,18 +73,25 @@ final class QuotaAccounts {
     func account(of key: UnsafeRawBufferPointer, in rule: CountedRule) throws(StorageError)
         -> CachedAccount
     {
-        if !rule.limits.isPerChild, let own = rule.own { return own }
-        let length = rule.limits.accountLength(of: key)
-        let isOwn = length == rule.limits.prefix.count
-        if isOwn, let own = rule.own { return own }
-        let name = UnsafeRawBufferPointer(rebasing: key[..<length])
+        if !rule.limits.isPerChild, let recent = rule.recent { return recent }
+        let name = UnsafeRawBufferPointer(rebasing: key[..<rule.limits.accountLength(of: key)])
+        if let recent = rule.recent,
+            recent.usage.prefix.withUnsafeBytes({ Bytes.order($0, name) }) == 0
+        {
+            return recent
+        }
         let prefix = Bytes(Array(name))
-        if let child = rule.children[prefix] { return child }
-        var usage = QuotaAccount.with { $0.prefix = prefix }
-        (usage.bytes, usage.keys, usage.baseline) = try table.usage(rule: rule.id, prefix: name)
-        let account = CachedAccount(ruleID: rule.id, usage: usage)
-        if isOwn { rule.own = account } else { rule.children[prefix] = account }
-        cachedCount += 1
+        let account: CachedAccount
+        if let cached = rule.accounts[prefix] {
+            account = cached
+        } else {
+            var usage = QuotaAccount.with { $0.prefix = prefix }
+            (usage.bytes, usage.keys, usage.baseline) = try table.usage(rule: rule.id, prefix: name)
+            account = CachedAccount(ruleID: rule.id, usage: usage)
+            rule.accounts[prefix] = account
+            cachedCount += 1
+        }
+        rule.recent = account
         return account
     }
 
@@ -114,7 +121,7 @@ final class QuotaAccounts {
         }
         dirty = []
         guard isCacheFull else { return }
-        for rule in rules { (rule.own, rule.children) = (nil, [:]) }
+        for rule in rules { (rule.recent, rule.accounts) = (nil, [:]) }
         cachedCount = 0
     }
 }
