@@ -29,6 +29,11 @@ extension Survey {
         }
     }
 
+    /// The second half of the time over which the quota's forecast saw steady growth; nil if there is none.
+    package var growthSeconds: Int64? {
+        reporting.compactMap { $0.report.space?.quota?.observedSeconds }.max().map { $0 / 2 }
+    }
+
     /// When a quota of this size will be reached, by the leader if it knows; empty if no member does.
     func forecast(ofQuota bytes: Int64) -> [String] {
         let reports = [leader?.report].compactMap { $0 } + reporting.map(\.report)

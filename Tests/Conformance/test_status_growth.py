@@ -41,15 +41,20 @@ def test_a_growing_store_on_a_filling_disk(small_disk: Path) -> None:  # noqa: F
                 written += 1
             return "the quota is reached in about" in requests.get(f"{server.url}/status.json", timeout=30).text
 
+        def forecast() -> str:
+            text = grow() and finding("quota", f"--endpoints={server.endpoint}", "--timeout=20s")[0] or ""
+            return text if "reached in about" in text else ""
+
         with Client(server.endpoint) as client:
-            wait_until(grow, "an expected time", 90)
+            text = wait_until(forecast, "an expected time", 90)
+        assert "/registry/old/ grows" not in text
         text, document = finding("disk-filling", f"--endpoints={server.endpoint}", "--timeout=20s", saying="% full")
         assert str(small_disk) in text
         assert (document["state"], document["exit"]) == ("healthy", 1)
 
 
 def test_only_root_sees_which_prefix_grows() -> None:
-    with guarded("--quota-backend-bytes=5000000") as (guard, server):
+    with guarded("--quota-backend-bytes=5000000", f"--martlet-memory-limit={256 << 20}") as (guard, server):
         flags = (f"--endpoints={server.endpoint}", "--timeout=20s")
         guard.root.put(b"/registry/large/a", os.urandom(1_400_000))
         guard.root.compact(guard.root.revision(), physical=True)
@@ -60,5 +65,6 @@ def test_only_root_sees_which_prefix_grows() -> None:
         text = finding("quota", *flags, f"--user=root:{ROOT_PASSWORD}")[0]
         assert r"The prefix /registry/private\x1b\xff/ grows: it gained 2 keys, about 1.0 MB" in text
         assert "Updates of the prefix /registry/large/ wrote 1.8 MB in the last 6 changes" in text
+        assert "whose current values take" in text and "not available" not in text
         text = finding("quota", *flags)[0]
         assert "/registry" not in text and text.count("Details are not available") == 1

@@ -134,17 +134,19 @@ enum StatusCommand {
                 $0.reports[0].busiestPerSecond < $1.reports[0].busiestPerSecond
             })
         else { return }
-        let pending = queries(for: diagnosis)
         let member = endpoints.only(busiest.url)
-        let results = Parallel.map(pending.map(\.sql), until: deadline) { sql -> [String] in
-            do throws(CommandError) {
-                return try MemberConnection(member).rows(sql, isLocal: true).compactMap(
-                    \.first?.plainText)
-            } catch {
-                return ["Details are not available: \(error)"]
+        // One at a time, because a member with little memory refuses a second query.
+        for query in queries(for: diagnosis) {
+            let statements = MonotonicClock.nanoseconds < deadline ? [query.sql] : []
+            let results = Parallel.map(statements, until: deadline) { sql -> [String] in
+                do throws(CommandError) {
+                    return try MemberConnection(member).rows(sql, isLocal: true).compactMap(
+                        \.first?.plainText)
+                } catch {
+                    return ["Details are not available: \(error)"]
+                }
             }
-        }
-        for (query, lines) in zip(pending, results) {
+            let lines = results.first.flatMap { $0 }
             // Two queries for one finding may fail with the same message.
             let known = diagnosis.findings[query.index].evidence
             diagnosis.findings[query.index].evidence +=
