@@ -145,7 +145,8 @@ final class ProcessOutput: ReplicaOutput {
         case .leaderChanged, .transferringLeadership, .requestFailed, .compacted, .corrupt,
             .repaired,
             .logCorrupt, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
-            .format, .batchRepeated, .batchExceedsBudget, .quotaRuleReached, .quotaRuleChanged:
+            .format, .batchRepeated, .batchExceedsBudget, .quotaRuleReached, .quotaRuleChanged,
+            .compactionPaused:
             break
         }
     }

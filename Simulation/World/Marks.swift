@@ -69,7 +69,7 @@ public final class Marks {
         case .repaired: reach(.pagesMended)
         case .leaderChanged, .readable, .stopped, .diskFull, .logCorrupt,
             .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards, .format,
-            .batchRepeated, .batchExceedsBudget, .quotaRuleChanged:
+            .batchRepeated, .batchExceedsBudget, .quotaRuleChanged, .compactionPaused:
             break
         }
     }

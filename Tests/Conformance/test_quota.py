@@ -7,6 +7,7 @@ Belongs here: what Quotas.md promises, on real processes. Never here: random fau
 from __future__ import annotations
 
 import json
+import os
 import urllib.request
 
 import pytest
@@ -93,6 +94,21 @@ def test_a_prefix_that_is_far_above_a_new_rule_can_be_cleaned_up(node):
     assert client.delete(b"/r/", prefix_end(b"/r/")).deleted == 40
     client.compact(client.put(b"/other").header.revision, physical=True)
     assert usage(server) == {"/r/": (0, 0)}
+
+
+def test_the_compaction_of_a_full_prefix_does_not_wait_for_a_snapshot():
+    with serving(flags=(f"--martlet-memory-limit={256 << 20}",)) as (server, client):
+        for number in range(40):
+            client.put(b"/other/%d" % number, os.urandom(1_000_000))
+        quota(server, "set", "/r/", "--bytes=200kB")
+        with Client(server.endpoint) as reader:
+            download = reader.snapshot()
+            next(download)
+            client.compact(client.revision())
+            wait_until(lambda: "compaction waits for a snapshot" in server.log(), "the pause")
+            write_until_refused(lambda _: client.put(b"/r/hot", VALUE))
+            client.compact(client.revision(), physical=True)
+            client.put(b"/r/new", VALUE)
 
 
 def test_one_request_cannot_move_the_headroom(node):

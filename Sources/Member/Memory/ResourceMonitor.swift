@@ -18,6 +18,8 @@ final class ResourceMonitor: ReplicaPart {
     private(set) var capacity: ClusterCapacity
     /// Set when writes wait for a checkpoint to free memory; cleared by `takeCheckpointRequest`.
     private var wantsCheckpoint = false
+    /// The compacted revision at the last batch, by which a new compaction is recognized.
+    private var noticedCompaction: Int64?
     private var quotaMonitor = QuotaMonitor()
     private var readers = ReaderPrecedence()
 
@@ -79,9 +81,16 @@ final class ResourceMonitor: ReplicaPart {
     /// Whether bulk work has to wait for a long read on some member.
     ///
     /// It does not wait while writes depend on the space that it frees.
-    func yieldsToReaders(hasQuotaAlarm: Bool) -> Bool {
-        guard readers.yields, !hasQuotaAlarm, !diskSpace.isFull else { return false }
-        return status.bytesInUse <= settings.executor.quotaBytes.map(QuotaThresholds.low) ?? .max
+    func yieldsToReaders(on executor: Executor) -> Bool {
+        let yields =
+            readers.yields && !executor.hasQuotaAlarm && !executor.hasFullPrefix(at: now)
+            && !diskSpace.isFull
+            && status.bytesInUse <= settings.executor.quotaBytes.map(QuotaThresholds.low) ?? .max
+        if yields, executor.compacted > noticedCompaction ?? .max {
+            output.report(.compactionPaused(revision: executor.compacted))
+        }
+        noticedCompaction = executor.compacted
+        return yields
     }
 
     // MARK: disk space

@@ -49,6 +49,11 @@ extension Executor {
         return response.encoded()
     }
 
+    /// Whether a prefix has refused a write in the last minute, and so waits for compaction to free its history.
+    func hasFullPrefix(at now: Tick) -> Bool {
+        lastFullPrefix.map { now.since($0) < 60_000 } ?? false
+    }
+
     /// Counts a new change, and adds the time that this takes to the batch's work and the request's allowance.
     func countForRules(_ key: Bytes, valueBytes: Int, keys: Int64, at revision: PackedRevision)
         throws(StorageError)
@@ -93,6 +98,7 @@ extension Executor {
         }
         guard !isClear, let refusal = try refusal(of: puts) else { return }
         quotaEvent = .quotaRuleReached(refusal)
+        if refusal.resource == .bytes { lastFullPrefix = now }
         throw .refused(.noSpace)
     }
 

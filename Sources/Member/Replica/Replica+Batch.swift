@@ -38,8 +38,7 @@ extension Replica {
                 for request in chunk { responder.fail(request.origin, .noSpace) }
                 return
             }
-            background.yieldsToReaders = resources.yieldsToReaders(
-                hasQuotaAlarm: tip.executor.hasQuotaAlarm)
+            background.yieldsToReaders = resources.yieldsToReaders(on: tip.executor)
             let due =
                 isIsolated
                 ? DueWork()

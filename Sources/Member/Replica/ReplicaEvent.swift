@@ -33,6 +33,8 @@ package enum ReplicaEvent: Equatable, Sendable {
     case batchExceedsBudget(index: LogIndex, OversizedBatch.Decision)
     /// The store has failed; the process has to stop.
     case stopped(StorageError)
+    /// A compaction has begun during a long read, for which the removal of its rows waits.
+    case compactionPaused(revision: Int64)
     /// A compaction has removed its last row.
     case compacted(revision: Int64)
     /// The disk is full, or has space again.

@@ -81,6 +81,8 @@ package final class Executor {
     let quotas: QuotaLedger
     /// Set when a request changes a quota rule or is refused by one, until the replica reports it.
     var quotaEvent: ReplicaEvent?
+    /// When a rule's limit on bytes last refused a write.
+    var lastFullPrefix: Tick?
     /// The key tree of API v2.
     private(set) lazy var v2 =
         V2Tree(keys.reader.tree, removalsMax: settings.changesPerRequestMax) {

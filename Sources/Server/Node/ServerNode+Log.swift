@@ -82,6 +82,10 @@ extension ServerNode {
             logger.critical(message, metadata: ["error": "\(error)"])
         case .compacted(let revision):
             logger.info("finished compaction", metadata: ["compact-revision": "\(revision)"])
+        case .compactionPaused(let revision):
+            logger.info(
+                "compaction waits for a snapshot or another long read",
+                metadata: ["compact-revision": "\(revision)"])
         case .diskFull(true): logger.error("no space on the disk: writes are refused")
         case .diskFull(false): logger.info("the disk has space again")
         case .quotaNear(let bytes, let quota):
