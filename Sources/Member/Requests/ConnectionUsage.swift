@@ -5,34 +5,47 @@
 internal import Etcd
 internal import Raft
 
-/// Ranks waiting requests by the execution time that their connection will have used once they are done.
+/// Ranks waiting requests by the execution time that their flow will have used once they are done.
 ///
-/// Recent time halves with every round, which is a batch on the leader and a frame on a follower.
+/// Each connection has two flows, its light requests and its other ones, because one connection may carry the requests
+/// of many clients. Recent time halves with every round, which is a batch on the leader and a frame on a follower.
 struct ConnectionUsage {
     /// A client connection to any member.
     private struct Connection: Hashable {
         let member: MemberID
+        /// This is 0 for high-priority requests, and for all requests that an older release forwards.
         let number: UInt64
+        let isHighPriority: Bool
 
         init(of request: ReplicaRequest) {
             member = if case .member(let member, _) = request.origin { member } else { .nobody }
             number = request.connection
+            isHighPriority = request.body.kind.isHighPriority
         }
     }
 
-    private struct Account {
-        private var microseconds = 0
-        /// The round of the last charge.
-        private(set) var round = 0
-        private(set) var chargeCount = 0
+    private struct Flow {
+        var microseconds = 0
         /// The multiple of its nominal time that the next request is expected to take.
         var slowdown = 1
+    }
 
-        func recentMicroseconds(in round: Int) -> Int { microseconds >> (round - self.round) }
+    private struct Account {
+        private var light = Flow()
+        private var other = Flow()
+        /// The round up to which the times have been halved.
+        private(set) var round = 0
+        var chargeCount = 0
 
-        mutating func charge(_ added: Int, in round: Int) {
-            (microseconds, self.round) = (recentMicroseconds(in: round) + added, round)
-            chargeCount += 1
+        subscript(isLight isLight: Bool) -> Flow {
+            get { isLight ? light : other }
+            set { if isLight { light = newValue } else { other = newValue } }
+        }
+
+        mutating func advance(to round: Int) {
+            light.microseconds >>= round - self.round
+            other.microseconds >>= round - self.round
+            self.round = round
         }
     }
 
@@ -62,15 +75,19 @@ struct ConnectionUsage {
         if accounts.count >= Self.accountsMax { forgetIdleHalf() }
         let (connection, nominal) = (Connection(of: request), request.nominalMicroseconds)
         let (microseconds, round) = (max(microseconds, nominal), round)
+        let isLight = request.isLight
         func charge(_ account: inout Account) -> Bool {
+            account.advance(to: round)
             // Requests without a connection come from many clients, so one says nothing about the next.
             guard connection.number != 0 else {
-                account.charge(microseconds, in: round)
+                account[isLight: isLight].microseconds += microseconds
                 return false
             }
-            account.slowdown = min(
-                microseconds / nominal, account.slowdown * Self.slowdownGrowthMax)
-            account.charge(nominal * account.slowdown, in: round)
+            var flow = account[isLight: isLight]
+            flow.slowdown = min(microseconds / nominal, flow.slowdown * Self.slowdownGrowthMax)
+            flow.microseconds += nominal * flow.slowdown
+            account[isLight: isLight] = flow
+            account.chargeCount += 1
             return account.chargeCount <= Self.establishedChargesMin
         }
         let isNew = charge(&accounts[connection, default: Account()])
@@ -82,36 +99,33 @@ struct ConnectionUsage {
         accounts = accounts.filter { $0.value.round > median }
     }
 
-    /// Returns the indexes of requests in the order in which to serve them; each connection's keep their order.
+    /// Returns the indexes of requests in the order in which to serve them; those of one flow keep their order.
     ///
-    /// - Parameters:
-    ///   - indexes: the requests to rank, in ascending order.
-    ///   - isEligible: if false, the request is left out, and so are the later ones of its connection.
-    func fairOrder(
-        of indexes: some Sequence<Int>, in requests: [ReplicaRequest],
-        while isEligible: (ReplicaRequest) -> Bool = { _ in true }
-    ) -> [Int] {
-        var queues: [Connection: (microseconds: Int, slowdown: Int, isBlocked: Bool)] = [:]
+    /// - Parameter indexes: the requests to rank, in ascending order.
+    func fairOrder(of indexes: some Sequence<Int>, in requests: [ReplicaRequest]) -> [Int] {
+        var projected: [Connection: Account] = [:]
         var ranks: [(microseconds: Int, since: UInt64, index: Int)] = []
         for index in indexes {
-            let connection = Connection(of: requests[index])
-            var queue = queues[connection] ?? start(of: connection)
-            queue.microseconds += queue.slowdown * requests[index].nominalMicroseconds
-            queue.isBlocked = queue.isBlocked || !isEligible(requests[index])
-            queues[connection] = queue
-            guard !queue.isBlocked else { continue }
-            ranks.append((queue.microseconds, requests[index].waitingSince.milliseconds, index))
+            let (connection, isLight) = (Connection(of: requests[index]), requests[index].isLight)
+            var account = projected[connection] ?? currentAccount(of: connection)
+            var flow = account[isLight: isLight]
+            flow.microseconds += flow.slowdown * requests[index].nominalMicroseconds
+            account[isLight: isLight] = flow
+            projected[connection] = account
+            ranks.append((flow.microseconds, requests[index].waitingSince.milliseconds, index))
         }
         return ranks.sorted { $0 < $1 }.map(\.index)
     }
 
-    private func start(of connection: Connection) -> (
-        microseconds: Int, slowdown: Int, isBlocked: Bool
-    ) {
-        let account = accounts[connection] ?? Account()
-        let isNew = connection.number != 0 && account.chargeCount < Self.establishedChargesMin
-        let shared =
-            isNew ? max(newConnectionsMicroseconds.current, newConnectionsMicroseconds.last) : 0
-        return (account.recentMicroseconds(in: round) + shared, account.slowdown, false)
+    /// Returns a connection's account as of this round, including the time that new connections share.
+    private func currentAccount(of connection: Connection) -> Account {
+        var account = accounts[connection] ?? Account()
+        account.advance(to: round)
+        if connection.number != 0, account.chargeCount < Self.establishedChargesMin {
+            let shared = max(newConnectionsMicroseconds.current, newConnectionsMicroseconds.last)
+            account[isLight: true].microseconds += shared
+            account[isLight: false].microseconds += shared
+        }
+        return account
     }
 }

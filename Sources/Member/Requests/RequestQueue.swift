@@ -82,9 +82,10 @@ struct RequestQueue {
         return (take(end - start), bytes)
     }
 
-    /// Like `takeBatch`, but takes only the light requests that are next on their connections, in fair order.
+    /// Like `takeBatch`, but takes only light requests, in fair order.
     mutating func takeLightBatch(countMax: Int, bytesMax: Int) -> Batch {
-        let light = usage.fairOrder(of: movable, in: items, while: \.isLight).prefix(countMax)
+        let candidates = movable.filter { items[$0].isLight }
+        let light = usage.fairOrder(of: candidates, in: items).prefix(countMax)
         guard !light.isEmpty else { return ([], 0) }
         moveFirst(light)
         return takeBatch(countMax: light.count, bytesMax: bytesMax)

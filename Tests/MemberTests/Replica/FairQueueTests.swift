@@ -19,6 +19,8 @@ private struct Clients: Sendable {
     /// A client opens a new connection after this many requests.
     var requestsPerConnection = 1 << 20
     var startMilliseconds = 0
+    /// The connection that all of these clients use; by default each has its own.
+    var connection: UInt64?
 
     static let apiServer = Clients(
         body: .txn(TxnRequest(success: [.put(PutRequest(key: "k"))])), bytes: 2000,
@@ -55,7 +57,8 @@ private struct LeaderModel {
         var request = ReplicaRequest(
             ticket: ticket, body: groups[group].body, byteCount: groups[group].bytes)
         let reconnections = sentCounts[group][client] / groups[group].requestsPerConnection
-        request.connection = UInt64((group + 1) << 40 | client << 20 | reconnections)
+        request.connection =
+            groups[group].connection ?? UInt64((group + 1) << 40 | client << 20 | reconnections)
         sentCounts[group][client] += 1
         arrivals.append(microseconds)
         queue.append(request)
@@ -146,6 +149,43 @@ private struct LeaderModel {
         #expect(waits[0] <= 2 * Self.boundMilliseconds)
     }
 
+    /// Transactions with too many operations to be light; they take 6 s or more to drain.
+    private static func expensiveFlood(on connection: UInt64) -> Clients {
+        let puts = (0..<9).map { RequestOp.put(PutRequest(key: Bytes("k\($0)"))) }
+        return Clients(
+            body: .txn(TxnRequest(success: puts)), bytes: 200, microseconds: 30_000,
+            concurrency: 200, connection: connection)
+    }
+
+    @Test("small writes wait at most three batches behind expensive ones on their own connection")
+    func sameConnection() {
+        var small = Clients.apiServer
+        (small.connection, small.startMilliseconds) = (1, 1000)
+        let waits = LeaderModel.longestWaits(small, Self.expensiveFlood(on: 1))
+        #expect(waits[0] <= Self.boundMilliseconds)
+        #expect(waits[1] >= 6000)
+    }
+
+    @Test(
+        "puts and revocations wait at most three batches if a follower sends no connection numbers")
+    func olderFollower() {
+        let put = Clients(startMilliseconds: 1000, connection: 0)
+        var revocation = put
+        revocation.body = .leaseRevoke(LeaseRevokeRequest(id: 1))
+        let waits = LeaderModel.longestWaits(put, revocation, Self.expensiveFlood(on: 0))
+        #expect(waits[0] <= Self.boundMilliseconds && waits[1] <= Self.boundMilliseconds)
+        #expect(waits[2] >= 6000)
+    }
+
+    @Test("an established connection's first large write does not wait behind new connections")
+    func firstLargeWrite() throws {
+        let large = Clients(
+            bytes: 100_000, microseconds: 1000, startMilliseconds: 3000, connection: 1)
+        let waits = LeaderModel.longestWaits(
+            large, Clients(connection: 1), try #require(Self.floods["ever new connections"]))
+        #expect(waits[0] <= Self.boundMilliseconds)
+    }
+
     @Test("cheaper requests that fill every batch do not starve an expensive one")
     func starvation() {
         let expensive = Clients(bytes: 1_000_000, microseconds: 30_000)
@@ -169,7 +209,7 @@ private struct LeaderModel {
         return request
     }
 
-    @Test("a light batch overtakes other connections, but not its own or a fence")
+    @Test("a light batch overtakes other requests, also on its own connection, but not a fence")
     func lightBatch() {
         var queue = RequestQueue()
         var fence = Self.put(on: 0, bytes: 0)
@@ -178,8 +218,9 @@ private struct LeaderModel {
             Self.put(on: 1, bytes: 100_000), Self.put(on: 1, bytes: 1), Self.put(on: 2, bytes: 2),
             fence, Self.put(on: 3, bytes: 3),
         ])
-        #expect(queue.takeLightBatch(countMax: 9, bytesMax: .max).requests.map(\.byteCount) == [2])
-        #expect(queue.takeAll().map(\.byteCount) == [100_000, 1, 0, 3])
+        let batch = queue.takeLightBatch(countMax: 9, bytesMax: .max)
+        #expect(batch.requests.map(\.byteCount) == [1, 2])
+        #expect(queue.takeAll().map(\.byteCount) == [100_000, 0, 3])
     }
 
     @Test("the accounts are bounded, and an active connection stays established")
