@@ -29,9 +29,11 @@ extension Survey {
         }
     }
 
-    /// The second half of the time over which the quota's forecast saw steady growth; nil if there is none.
-    package var growthSeconds: Int64? {
-        reporting.compactMap { $0.report.space?.quota?.observedSeconds }.max().map { $0 / 2 }
+    /// The middle of the period in which the quota's forecast saw growth, in seconds since 1970; nil without one.
+    package var growthSecond: Int64? {
+        reporting.compactMap { _, report in
+            report.space?.quota.map { report.time / 1000 - $0.observedSeconds / 2 }
+        }.min()
     }
 
     /// When a quota of this size will be reached, by the leader if it knows; empty if no member does.

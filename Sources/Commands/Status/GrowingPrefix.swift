@@ -17,7 +17,7 @@ enum GrowingPrefix {
             $0.kind == .quota || $0.kind == .diskFilling && survey.isDatabaseFillingDisk
         }
         let compacted = survey.reporting.map(\.report.compactedRevision).max() ?? 0
-        return index.map { ($0, sql(after: compacted, within: survey.growthSeconds)) }
+        return index.map { ($0, sql(after: compacted, since: survey.growthSecond)) }
     }
 
     /// Returns up to two sentences: one about new keys, and one about updates if they wrote more than those.
@@ -25,10 +25,10 @@ enum GrowingPrefix {
     /// Each names the longest prefix of one or two segments that accounts for over half of such bytes. Growth below 5%
     /// of all bytes written is noise. Compacted revisions are skipped, because their deletions are no longer there.
     ///
-    /// - Parameter seconds: the age of the changes that explain the forecast's rate.
-    private static func sql(after compacted: Int64, within seconds: Int64?) -> String {
+    /// - Parameter second: the time from which changes explain the forecast's rate.
+    private static func sql(after compacted: Int64, since second: Int64?) -> String {
         let isRecent =
-            seconds.map { "coalesce(time >= datetime('now', '-\($0) seconds'), 1)" } ?? "1"
+            second.map { "coalesce(time >= datetime(\($0), 'unixepoch'), 1)" } ?? "1"
         return """
             WITH newest AS MATERIALIZED (
                 SELECT substr(key_bytes, 1, \(keyBytesMax)) AS head, version, \(isRecent) AS is_recent,
