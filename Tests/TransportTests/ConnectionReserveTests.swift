@@ -20,7 +20,7 @@ struct ConnectionReserveTests {
     }
 
     @Test(
-        "a newcomer displaces the oldest after its tenure, whose host then waits unless it is local",
+        "a newcomer displaces the oldest after its tenure, whose host then gets half unless it is local",
         arguments: [("10.0.0.1", false), ("127.0.0.1", true), ("::1", true)])
     func displacement(host: String, isLocal: Bool) throws {
         var reserve = ConnectionReserve()
@@ -31,13 +31,29 @@ struct ConnectionReserveTests {
 
         let early = reserve.admit(probe, at: tenure - 1)
         let due = reserve.admit(probe, at: tenure)
-        let again = reserve.admit(try channel(from: host), at: tenure)
+        let again = try fleet.filter { _ in
+            reserve.admit(try channel(from: host), at: tenure).isAdmitted
+        }
+        let isOldest = due.displaced === fleet[0]
+        #expect(isOldest && !reserve.contains(fleet[0]) && reserve.contains(probe))
         let later = reserve.admit(
             try channel(from: host), at: ConnectionReserve.dismissalNanoseconds)
 
-        #expect([early, due, again, later].map(\.isAdmitted) == [false, true, isLocal, true])
-        let isOldest = due.displaced === fleet[0]
-        #expect(isOldest && !reserve.contains(fleet[0]) && reserve.contains(probe))
+        #expect([early, due, later].map(\.isAdmitted) == [false, true, true])
+        #expect(again.count == (isLocal ? 15 : 7))
+    }
+
+    @Test("a dismissed host may still take half of the slots")
+    func dismissal() throws {
+        var reserve = ConnectionReserve()
+        let fleet = try (0..<ConnectionReserve.slotsMax).map { _ in try channel(from: "10.0.0.1") }
+        _ = reserve.admit(fleet[0], at: 0)
+        reserve.dismissHost(of: fleet[0])
+        reserve.remove(fleet[0])
+
+        let admitted = fleet.filter { reserve.admit($0, at: 0).isAdmitted }.count
+
+        #expect(admitted == ConnectionReserve.slotsMax / 2)
     }
 
     @Test("a read buffer grows only while memory is free, and is released with its connection")

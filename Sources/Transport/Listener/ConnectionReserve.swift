@@ -3,7 +3,7 @@
 // Source: MemoryBudget.md, "Connections".
 // A probe looks like any other client when it connects, so each newcomer gets a slot for a short time. A gRPC client
 // reconnects at once when its connection is closed, and backs off only when it is refused. The host of a dismissed
-// connection is therefore refused for a while, or its clients would keep all slots busy.
+// connection is therefore limited to half of the slots for a while, or its clients would keep them all busy.
 
 import NIOCore
 
@@ -35,12 +35,11 @@ struct ConnectionReserve {
         if now >= dismissalEnd {
             (dismissedHosts, dismissalEnd) = ([], now + Self.dismissalNanoseconds)
         }
-        if let host = channel.remoteAddress?.hostText, dismissedHosts.contains(host) {
-            return (false, nil)
-        }
+        let isDismissed = dismissedHosts.contains(channel.remoteAddress?.hostText ?? "")
+        let takenCount = slots.filter { now - $0.since < Self.tenureNanoseconds }.count
+        guard takenCount < Self.slotsMax / (isDismissed ? 2 : 1) else { return (false, nil) }
         var displaced: (any Channel)?
         if slots.count == Self.slotsMax {
-            guard now - slots[0].since >= Self.tenureNanoseconds else { return (false, nil) }
             let oldest = slots[0].channel
             dismissHost(of: oldest)
             remove(oldest)
@@ -50,7 +49,7 @@ struct ConnectionReserve {
         return (true, displaced)
     }
 
-    /// Refuses a connection's host for a while, unless it is the member's own, where operators share an address.
+    /// Restricts a connection's host for a while, unless it is the member's own, where operators share an address.
     mutating func dismissHost(of channel: any Channel) {
         guard let host = channel.remoteAddress?.hostText, !host.hasPrefix("127."), host != "::1",
             dismissedHosts.count < Self.dismissedHostsMax
