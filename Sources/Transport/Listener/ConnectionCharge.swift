@@ -15,7 +15,10 @@ final class ConnectionCharge: RecvByteBufferAllocator, @unchecked Sendable {
     private let readBytesMax: Int
     private var readBytes = ConnectionCharge.readBytesMin
     private var protocolBytes: Int
+    private var fullReads = 0
 
+    /// The number of full reads that shows a connection to be busy; a handshake and a watch need far fewer.
+    private static let busyReadsMin = 32
     private static let readBytesMin = 2 << 10
 
     /// The cost of a connection with its first read buffer, including the kernel's socket.
@@ -55,8 +58,9 @@ final class ConnectionCharge: RecvByteBufferAllocator, @unchecked Sendable {
 
     /// Doubles the read buffer if a read has filled it, unless memory is better spent on further connections.
     func record(actualReadBytes: Int) -> Bool {
-        guard actualReadBytes >= readBytes, readBytes < readBytesMax,
-            memory.admits(longLived: readBytes, isLightlyLoaded: false)
+        guard actualReadBytes >= readBytes, readBytes < readBytesMax else { return false }
+        fullReads += 1
+        guard memory.admits(longLived: readBytes, isLightlyLoaded: fullReads >= Self.busyReadsMin)
         else { return false }
         memory.chargeLongLived(readBytes)
         readBytes *= 2
