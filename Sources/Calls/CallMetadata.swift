@@ -33,6 +33,8 @@ public final class ConnectionLoad: @unchecked Sendable {
     package var number: UInt64 = 0
     /// The server's usage statistics for this connection's client.
     package var account: AnyObject?
+    /// How fast the client reads its responses.
+    package var reading = ReadMeter()
 
     /// Creates the counters of a new connection.
     public init() {}

@@ -21,17 +21,30 @@ import Testing
         #expect(sacrificed == (0..<5).map { $0 < steps })
     }
 
-    @Test("under pressure, large responses wait for unread ones, and requests do not")
+    @Test("under pressure, responses are paced by size and read speed, and requests are not")
     func unread() {
         let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
         let transport = MemoryAccount(account.shared)
         transport.chargeUnread(61 << 20)
-        #expect(!account.admits(response: 1 << 20))
-        #expect(account.admits(response: 2000) && account.admits(response: 1 << 20, canWait: false))
+        #expect(!account.admits(response: 1 << 20, for: .slow))
+        #expect(account.admits(response: 1 << 20) && !account.admits(response: 5 << 20))
+        #expect(account.admits(response: 5 << 20, for: .fast))
+        #expect(account.admits(response: 2000) && account.admits(response: 9 << 20, canWait: false))
         #expect(account.admits(request: 1 << 20, isLightlyLoaded: true))
         transport.chargeUnread(-52 << 20)
         account.charge(60 << 20)
-        #expect(account.isUnderPressure && account.admits(response: 1 << 20))
+        #expect(account.isUnderPressure && account.admits(response: 1 << 20, for: .slow))
+    }
+
+    @Test("a client is fast once it has read a backlog in time", arguments: [1, 2])
+    func readSpeed(seconds: Int) {
+        var meter = ReadMeter()
+        meter.record(unread: 2000, at: 0)
+        #expect(meter.speed == .unknown)
+        meter.record(unread: 1_000_000, at: 0)
+        #expect(meter.speed == .slow)
+        meter.record(unread: 0, at: Int64(seconds) * 1_000_000_000)
+        #expect(meter.speed == (seconds == 1 ? .fast : .slow))
     }
 
     @Test("connections fill 70 % of free memory, and leave enough for large messages")

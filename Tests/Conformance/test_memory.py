@@ -241,7 +241,7 @@ def test_a_member_full_of_watchers_serves_probes_and_operators(is_grpc, descript
 @pytest.mark.parametrize("is_watching", [True, False], ids=["watch", "read"])
 def test_clients_on_a_slow_link_are_served_a_few_at_a_time(is_watching):
     with Server([f"--martlet-memory-limit={64 << 20}"]) as server, ExitStack() as stack:
-        SlowLink("plain", is_watching, count=30, size=400_000, bytes_per_second=2_500_000).run(Clients(server, stack))
+        SlowLink("plain", is_watching, count=50, size=400_000, bytes_per_second=2_500_000).run(Clients(server, stack))
         assert shortages(server, "response-queued") > 0
         assert shortages(server, "slow-client") == 0
 

@@ -66,11 +66,11 @@ import Testing
         let rig = try RouterRig(memory: memory)
         #expect(put(rig, Self.large).status == .ok)
         let transport = MemoryAccount(memory)
-        transport.chargeUnread(7 << 20)
+        transport.chargeUnread(7_600 << 10)
         let call = rig.call(.range, RangeRequest(key: Bytes("k")).encoded())
         for second in 0...seconds {
             rig.settle()
-            if second == seconds { transport.chargeUnread(-7 << 20) }
+            if second == seconds { transport.chargeUnread(-7_600 << 10) }
             rig.loop.pass(milliseconds: 1_000)
         }
         rig.settle()

@@ -2,7 +2,7 @@
 // Belongs here: totals and thresholds. Never here: the pool's size (MemoryBudget.swift), handling refusals.
 // Source: MemoryBudget.md, "Thresholds".
 //
-//   60 %: slow clients are canceled, and large responses wait for earlier ones
+//   60 %: slow clients are canceled, and large responses are paced
 //   80 %: large messages wait or are refused
 //  100 %: small requests are refused
 //

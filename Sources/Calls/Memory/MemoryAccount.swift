@@ -54,13 +54,29 @@ package final class MemoryAccount {
     /// Whether canceling slow clients has freed enough; without this margin, it would free one response per check.
     package var isRelieved: Bool { usedBytes <= shared.largeBytesMax - 2 * (shared.capacity / 5) }
 
-    /// Whether large responses have to wait until clients have read earlier ones.
+    /// Whether large responses are paced: most have to wait until clients have read earlier ones.
     ///
     /// Producing them sooner would not deliver them sooner, and would take the memory that requests need.
     package var awaitsReaders: Bool { shared.unreadBytes > shared.capacity / 10 && isUnderPressure }
 
-    /// Whether a read may build a large response whose size is not known yet.
-    package var admitsLargeResponse: Bool { !awaitsReaders && admitsLarge() }
+    /// The largest response that need not wait for clients to read earlier ones.
+    ///
+    /// It is a fraction of the headroom below the threshold for large messages, less a reserve for requests. A crowd
+    /// therefore always leaves room for smaller responses and for faster clients.
+    private func pacedBytesMax(for speed: ReadSpeed) -> Int {
+        guard awaitsReaders else { return .max }
+        let headroom = shared.largeBytesMax - reserveBytes - usedBytes
+        return switch speed {
+        case .fast: headroom / 2
+        case .unknown: headroom / 4
+        case .slow: headroom / 32
+        }
+    }
+
+    /// The size up to which a read may build a response whose size is not known yet.
+    package func responseBytesMax(for speed: ReadSpeed) -> Int {
+        max(ClientMemory.smallBytesMax, admitsLarge() ? pacedBytesMax(for: speed) : 0)
+    }
 
     /// Whether `bytes` more still fit under the threshold for large messages.
     package func admitsLarge(_ bytes: Int = 0) -> Bool { usedBytes + bytes <= shared.largeBytesMax }
@@ -70,11 +86,14 @@ package final class MemoryAccount {
     /// An oversized response counts as at most a fifth of the capacity; otherwise it could wait forever.
     ///
     /// - Parameters:
+    ///   - speed: how fast the client reads.
     ///   - charged: the bytes that the caller has already charged for the response.
     ///   - canWait: false if the caller fails the response instead of retrying it.
-    package func admits(response bytes: Int, charged: Int = 0, canWait: Bool = true) -> Bool {
+    package func admits(
+        response bytes: Int, for speed: ReadSpeed = .unknown, charged: Int = 0, canWait: Bool = true
+    ) -> Bool {
         guard bytes > ClientMemory.smallBytesMax else { return fits(bytes - charged, percent: 90) }
-        if canWait, awaitsReaders { return false }
+        if canWait, bytes > pacedBytesMax(for: speed) { return false }
         return admitsLarge(min(bytes, shared.capacity / 5) - charged)
     }
 
@@ -85,8 +104,10 @@ package final class MemoryAccount {
     ///
     /// Lists hold memory while they wait for more memory, so they could deadlock. A list whose client has read all
     /// earlier parts may therefore use the reserve, unless other clients are about to free memory.
-    package func admits(listPart bytes: Int, isDrained: Bool) -> Bool {
-        admits(response: bytes)
+    package func admits(listPart bytes: Int, for speed: ReadSpeed = .unknown, isDrained: Bool)
+        -> Bool
+    {
+        admits(response: bytes, for: speed)
             || (isDrained && !awaitsReaders && admitsLarge(bytes - reserveBytes))
     }
 

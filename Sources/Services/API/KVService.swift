@@ -130,7 +130,8 @@ final class KVService {
                     let returnedValue =
                         request.keysOnly ? UnsafeRawBufferPointer(rebasing: value[..<0]) : value
                     // Without memory for the response, use the general path, which can wait for it.
-                    guard context.memory.admits(response: key.count + returnedValue.count) else {
+                    let bytes = key.count + returnedValue.count
+                    guard context.memory.admits(response: bytes, for: call.readSpeed) else {
                         return nil
                     }
                     return Self.singleKeyResponse(

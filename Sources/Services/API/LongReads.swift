@@ -273,7 +273,8 @@ package final class LongReads {
     private func step(
         _ read: LongRead, _ operation: RangeOperation, _ reader: LoopReader
     ) throws(StorageError) {
-        operation.hasMemory = context.memory.admitsLargeResponse
+        // Encoding rows ahead would take the headroom that pacing keeps for fast clients.
+        operation.hasMemory = !context.memory.isUnderPressure
         let progress = try reader.readResumable(
             { (_) throws(StorageError) in try operation.step() }, suspend: { operation.suspend() })
         switch progress {
@@ -383,7 +384,8 @@ package final class LongReads {
     }
 
     private func admits(part bytes: Int, of read: LongRead) -> Bool {
-        context.memory.admits(listPart: bytes, isDrained: read.call.bufferedBytes == 0)
+        context.memory.admits(
+            listPart: bytes, for: read.call.readSpeed, isDrained: read.call.bufferedBytes == 0)
     }
 
     func waitForMemory(_ read: LongRead, until fits: @escaping () -> Bool) {

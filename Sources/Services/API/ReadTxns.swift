@@ -75,10 +75,9 @@ final class ReadTxns {
         var refusal: EtcdError?
         var failure: CallFailure?
         var work = 0
-        // If memory is short, allow only a small response. If it turns out larger, retry when there is memory.
+        // If memory is short, allow only a smaller response. If it turns out larger, retry when there is memory.
         let responseBytesMax = context.limits.responseBytesMax
-        let bytesMax =
-            context.memory.admitsLargeResponse ? responseBytesMax : ClientMemory.smallBytesMax
+        let bytesMax = min(responseBytesMax, context.memory.responseBytesMax(for: call.readSpeed))
         let message = try context.reading { (reader, state) throws(StorageError) -> [UInt8] in
             do throws(CallFailure) {
                 try auth.authorize(call, reading: state) { (access) throws(EtcdError) in
@@ -116,7 +115,7 @@ final class ReadTxns {
             || message.count <= ClientMemory.smallBytesMax
                 && !context.memory.admits(response: message.count)
         {
-            let bytes = exceededReducedLimit ? ClientMemory.smallBytesMax + 1 : message.count
+            let bytes = exceededReducedLimit ? 2 * bytesMax : message.count
             replicaClient.whenMemoryAdmits(response: bytes, to: call) {
                 [self] () throws(CallFailure) in
                 try begin(call, request, 0)

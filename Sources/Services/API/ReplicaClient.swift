@@ -57,7 +57,9 @@ package final class ReplicaClient {
         to call: any ServiceCall, with message: [UInt8], orLater retry: @escaping ReadPacer.Read
     ) {
         let bytes = message.count
-        if bytes <= ClientMemory.tinyBytesMax || context.memory.admits(response: bytes) {
+        if bytes <= ClientMemory.tinyBytesMax
+            || context.memory.admits(response: bytes, for: call.readSpeed)
+        {
             return complete(call, message)
         }
         whenMemoryAdmits(response: bytes, to: call, retry)
@@ -67,7 +69,9 @@ package final class ReplicaClient {
     func whenMemoryAdmits(
         response bytes: Int, to call: any ServiceCall, _ read: @escaping ReadPacer.Read
     ) {
-        let fits = { [memory = context.memory] in memory.admits(response: bytes) }
+        let fits = { [memory = context.memory] in
+            memory.admits(response: bytes, for: call.readSpeed)
+        }
         context.memoryQueue.wait(call, until: fits) { [self] hasMemory in
             attempt(call) { () throws(CallFailure) in
                 guard hasMemory else { throw context.refusal(.requestRefused, of: call) }

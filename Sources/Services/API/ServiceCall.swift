@@ -34,6 +34,10 @@ package protocol ServiceCall: AnyObject {
 
 extension ServiceCall {
     package var load: ConnectionLoad? { nil }
+    /// How fast the client reads; without a connection to measure, only the call's own backlog is known.
+    var readSpeed: ReadSpeed {
+        load?.reading.speed ?? (bufferedBytes > ClientMemory.smallBytesMax ? .slow : .unknown)
+    }
     package var charge: MemoryCharge? {
         get { nil }
         set {}

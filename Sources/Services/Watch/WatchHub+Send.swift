@@ -75,7 +75,8 @@ extension WatchHub {
 
     /// Whether there is memory to send `byteCount` bytes of events to a watch; records a shortage if not.
     func admits(_ byteCount: Int, charged: Int = 0, for watcher: Watcher) -> Bool {
-        var isAdmitted = memory.admits(response: byteCount, charged: charged)
+        var isAdmitted = memory.admits(
+            response: byteCount, for: watcher.stream.call.readSpeed, charged: charged)
         #if SIMULATION
             if ServerBug.eventsNotAdmitted.isPlanted { isAdmitted = true }
         #endif

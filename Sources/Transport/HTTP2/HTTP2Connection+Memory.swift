@@ -8,6 +8,10 @@ internal import NIOCore
 extension HTTP2Connection {
     var heldBytes: Int { bufferedBytes + retainedBytes + partialBytes + channelBytes }
 
+    func measureReading() {
+        peer.load.reading.record(unread: bufferedBytes + channelBytes, at: loop.nowNanoseconds)
+    }
+
     /// Frees the unsent responses of a call.
     func discardOutput(of call: RPCCall) {
         bufferedBytes -= call.output.byteCount

@@ -51,7 +51,10 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
     var closesAfterFlush = false
     var isClosing = false
     var bufferedBytes = 0 {
-        didSet { loop.bufferedBytes += bufferedBytes - oldValue }
+        didSet {
+            loop.bufferedBytes += bufferedBytes - oldValue
+            measureReading()
+        }
     }
     /// The sum of its calls' `SendQueue.retainedBytes`.
     var retainedBytes = 0 {
@@ -63,7 +66,10 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
     var lending = BufferLending()
     /// The channel's unwritten bytes at the last check; `uncheckedBytes` counts the bytes passed to it since.
     var channelBytes = 0 {
-        didSet { loop.channelBytes += channelBytes - oldValue }
+        didSet {
+            loop.channelBytes += channelBytes - oldValue
+            measureReading()
+        }
     }
     var uncheckedBytes = 0
     /// Whether a callback is pending for when the channel has written everything.

@@ -168,7 +168,7 @@ class IdleWatchers:
 
 @dataclass
 class SlowLink:
-    """Clients behind one slow link all watch, or all read, a large value. Another client writes large values."""
+    """Clients behind one slow link all watch, or all read, a large value. Others write and read without delay."""
 
     security: str
     is_watching: bool
@@ -190,6 +190,7 @@ class SlowLink:
         else:
             channels = [clients.grpc(link) for _ in range(self.count)]
             actions = [lambda channel=channel: _read(channel, 1, key=KEY) for channel in channels]
+        _put(writer, b"/modest", 30_000)
         _put(writer, KEY, self.size)
 
         def write() -> None:
@@ -197,7 +198,14 @@ class SlowLink:
                 time.sleep(0.5)
                 _put(writer, b"/other", self.size)
 
-        _at_once([*actions, write])
+        def read() -> None:
+            for _ in range(3):
+                time.sleep(0.5)
+                began = time.monotonic()
+                _read(clients.grpc(), 1, key=b"/modest")
+                expect("whether a fast client was served within 2 s", time.monotonic() - began < 2, True)
+
+        _at_once([*actions, write, read])
 
 
 @dataclass
