@@ -26,7 +26,7 @@ import Testing
         let account = MemoryAccount(ClientMemory(capacity: 100 << 20))
         let transport = MemoryAccount(account.shared)
         transport.chargeUnread(61 << 20)
-        #expect(!account.admits(response: 1 << 20, for: .slow))
+        #expect(!account.admits(response: 30_000, for: .slow))
         #expect(account.admits(response: 1 << 20) && !account.admits(response: 5 << 20))
         #expect(account.admits(response: 5 << 20, for: .fast))
         #expect(account.admits(response: 2000) && account.admits(response: 9 << 20, canWait: false))

@@ -61,15 +61,15 @@ package final class MemoryAccount {
 
     /// The largest response that need not wait for clients to read earlier ones.
     ///
-    /// It is a fraction of the headroom below the threshold for large messages, less a reserve for requests. A crowd
-    /// therefore always leaves room for smaller responses and for faster clients.
+    /// It is a fraction of the headroom below the threshold for large messages, less a reserve for requests. Slow
+    /// clients get none, or their many modest responses would use it up and starve a large one.
     private func pacedBytesMax(for speed: ReadSpeed) -> Int {
         guard awaitsReaders else { return .max }
         let headroom = shared.largeBytesMax - reserveBytes - usedBytes
         return switch speed {
         case .fast: headroom / 2
         case .unknown: headroom / 4
-        case .slow: headroom / 32
+        case .slow: 0
         }
     }
 
