@@ -17,8 +17,8 @@ final class ConnectionCharge: RecvByteBufferAllocator, @unchecked Sendable {
     private var protocolBytes: Int
     private var fullReads = 0
 
-    /// The number of full reads that shows a connection to be busy; a handshake and a watch need far fewer.
-    private static let busyReadsMin = 32
+    /// The number of full reads that shows a connection to be busy; an occasional large request needs fewer.
+    private static let busyReadsMin = 1000
     private static let readBytesMin = 2 << 10
 
     /// The cost of a connection with its first read buffer, including the kernel's socket.
@@ -60,7 +60,10 @@ final class ConnectionCharge: RecvByteBufferAllocator, @unchecked Sendable {
     func record(actualReadBytes: Int) -> Bool {
         guard actualReadBytes >= readBytes, readBytes < readBytesMax else { return false }
         fullReads += 1
-        guard memory.admits(longLived: readBytes, isLightlyLoaded: fullReads >= Self.busyReadsMin)
+        guard
+            fullReads >= Self.busyReadsMin
+                ? memory.admits(connection: readBytes)
+                : memory.admits(longLived: readBytes, isLightlyLoaded: false)
         else { return false }
         memory.chargeLongLived(readBytes)
         readBytes *= 2
