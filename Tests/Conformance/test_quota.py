@@ -104,6 +104,8 @@ def test_the_compaction_of_a_full_prefix_does_not_wait_for_a_snapshot():
         with Client(server.endpoint) as reader:
             download = reader.snapshot()
             next(download)
+            with no_space():
+                client.put(b"/r/large", VALUE * 30)
             client.compact(client.revision())
             wait_until(lambda: "compaction waits for a snapshot" in server.log(), "the pause")
             write_until_refused(lambda _: client.put(b"/r/hot", VALUE))

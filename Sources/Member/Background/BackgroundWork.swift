@@ -53,7 +53,7 @@ struct BackgroundWork {
     /// Keepalive responses that are sent when their expired lease is revoked.
     private var keepAlivesAwaitingRevocation: [(lease: Int64, response: ProposedBatch.Response)] =
         []
-    private var nextCompactionStep: Tick?
+    private(set) var nextCompactionStep: Tick?
     /// Defragmentation waits until compaction has finished, because compaction leaves pages partly empty.
     private var defragmentation = Defragmentation()
     private var reclamation = SpaceReclamation()

@@ -81,9 +81,10 @@ final class ResourceMonitor: ReplicaPart {
     /// Whether bulk work has to wait for a long read on some member.
     ///
     /// It does not wait while writes depend on the space that it frees.
-    func yieldsToReaders(on executor: Executor) -> Bool {
+    func yieldsToReaders(on executor: Executor, isCompacting: Bool) -> Bool {
         let yields =
-            readers.yields && !executor.hasQuotaAlarm && !executor.hasFullPrefix(at: now)
+            readers.yields && !executor.hasQuotaAlarm
+            && !(isCompacting && executor.hasFullPrefix(at: now))
             && !diskSpace.isFull
             && status.bytesInUse <= settings.executor.quotaBytes.map(QuotaThresholds.low) ?? .max
         if yields, executor.compacted > noticedCompaction ?? .max {

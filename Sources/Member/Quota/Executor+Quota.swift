@@ -49,17 +49,22 @@ extension Executor {
         return response.encoded()
     }
 
-    /// Whether a prefix has refused a write in the last minute, and so waits for compaction to free its history.
+    /// Whether a prefix had no headroom left in the last minute, so that even its cleanup waits for compaction.
     func hasFullPrefix(at now: Tick) -> Bool {
         lastFullPrefix.map { now.since($0) < 60_000 } ?? false
     }
 
-    /// Counts a new change, and adds the time that this takes to the batch's work and the request's allowance.
+    /// Counts a new put or deletion.
     func countForRules(_ key: Bytes, valueBytes: Int, keys: Int64, at revision: PackedRevision)
         throws(StorageError)
     {
-        let work = try quotas.add(key, valueBytes: valueBytes, keys: keys, at: revision)
-        guard work > 0 else { return }
+        noteAccounts(loaded: try quotas.add(key, valueBytes: valueBytes, keys: keys, at: revision))
+    }
+
+    /// Adds the time for loading and storing accounts to the batch's work and the request's allowance.
+    private func noteAccounts(loaded count: Int) {
+        guard count > 0 else { return }
+        let work = count * QuotaLedger.changesPerAccount
         noteChanges(work)
         allowance.noteChange(weight: work)
     }
@@ -88,6 +93,8 @@ extension Executor {
         // An upper bound is enough for nearly all requests, and needs no lookup of their keys.
         var bound = QuotaDemand()
         for put in puts { bound.addPut(key: put.key.count, value: put.value.count, former: nil) }
+        let cachedCount = quotas.accounts.cachedCount
+        defer { noteAccounts(loaded: quotas.accounts.cachedCount - cachedCount) }
         var isClear = true
         for put in puts {
             try forEachAccount(of: put) { rule, account in
@@ -98,7 +105,10 @@ extension Executor {
         }
         guard !isClear, let refusal = try refusal(of: puts) else { return }
         quotaEvent = .quotaRuleReached(refusal)
-        if refusal.resource == .bytes { lastFullPrefix = now }
+        let account = refusal.account
+        if refusal.resource == .bytes, account.bytes >= refusal.rule.headroomEnd(of: account) {
+            lastFullPrefix = now
+        }
         throw .refused(.noSpace)
     }
 

@@ -15,7 +15,7 @@ final class QuotaLedger {
     /// The number of rows that can be scanned in the time of one key change.
     private static let rowsPerChange = 4
     /// The number of key changes that take as long as loading and storing one account.
-    private static let changesPerAccount = 3
+    static let changesPerAccount = 3
 
     let accounts: QuotaAccounts
     let changes: ChangeSizes
@@ -129,7 +129,7 @@ final class QuotaLedger {
     /// Counts a new put or deletion.
     ///
     /// - Parameter keys: by how much it changes the number of keys.
-    /// - Returns: the work that loading and later storing its accounts takes, in key changes.
+    /// - Returns: the number of accounts that had to be loaded.
     func add(_ key: Bytes, valueBytes: Int, keys: Int64, at revision: PackedRevision)
         throws(StorageError) -> Int
     {
@@ -139,9 +139,9 @@ final class QuotaLedger {
         try key.withUnsafeBytes { (key) throws(StorageError) in
             try add(to: key) { _ in (bytes, keys) }
         }
-        let work = (accounts.cachedCount - cachedCount) * Self.changesPerAccount
+        let loadedCount = accounts.cachedCount - cachedCount
         if accounts.isCacheFull { try writeBack() }
-        return work
+        return loadedCount
     }
 
     /// What a compaction must call; nil without rules.

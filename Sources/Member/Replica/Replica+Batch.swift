@@ -38,7 +38,8 @@ extension Replica {
                 for request in chunk { responder.fail(request.origin, .noSpace) }
                 return
             }
-            background.yieldsToReaders = resources.yieldsToReaders(on: tip.executor)
+            background.yieldsToReaders = resources.yieldsToReaders(
+                on: tip.executor, isCompacting: background.nextCompactionStep != nil)
             let due =
                 isIsolated
                 ? DueWork()

@@ -81,7 +81,7 @@ package final class Executor {
     let quotas: QuotaLedger
     /// Set when a request changes a quota rule or is refused by one, until the replica reports it.
     var quotaEvent: ReplicaEvent?
-    /// When a rule's limit on bytes last refused a write.
+    /// When a rule last refused a write to a prefix that had no headroom left.
     var lastFullPrefix: Tick?
     /// The key tree of API v2.
     private(set) lazy var v2 =
