@@ -55,7 +55,8 @@ def test_new_keys_stop_at_the_limit_and_everything_names_the_prefix(node):
     assert '"true"' in fetch(server, "/health") and fetch(server, "/readyz").strip() == "ok"
 
     text, document = finding("prefix-quota", at, saying="/registry/reports/ are refused")
-    assert "write of 10 kB was refused" in text and "192 kB of 200 kB" in text and "leases" not in text and document["state"] == "healthy"
+    assert "write of 10 kB was refused" in text and "192 kB of 200 kB" in text
+    assert "leases" not in text and document["state"] == "healthy"
     metrics = fetch(server, "/metrics")
     assert 'martlet_prefix_quota_refusals_total{prefix="/registry/reports/"} 1\n' in metrics
     assert '_usage_ratio{prefix="/registry/reports/",resource="bytes",rule="/registry/*"} 0.96' in metrics

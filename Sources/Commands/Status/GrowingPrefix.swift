@@ -51,7 +51,8 @@ enum GrowingPrefix {
                 FROM named WHERE gained * mean > max(all_gained / 2, (all_gained + all_updated) / 20)
                 ORDER BY depth DESC LIMIT 1)
             UNION ALL SELECT * FROM (
-                SELECT printf('Updates of the prefix %s wrote %.1f MB in the last %d change%s, which compaction can free.',
+                SELECT printf(
+                    'Updates of the prefix %s wrote %.1f MB in the last %d change%s, which compaction can free.',
                     label, updated / 1e6, changes, iif(changes = 1, '', 's'))
                 FROM named WHERE updated > max(all_updated / 2, all_gained) ORDER BY depth DESC LIMIT 1)
             """

@@ -1,7 +1,7 @@
 // QuotaLedger.swift: keeps the usage of each quota rule exact while changes are added and compacted.
 // Belongs here: counting, and when the counts are stored. Never here: refusing writes (Executor+Quota.swift).
-// Invariant: a rule's accounts describe exactly the rows of `log` outside its gap. A new rule counts new changes at once,
-// and closes its gap, the older history, in steps. The counts are stored only now and then, so a new ledger first
+// Invariant: a rule's accounts describe exactly the rows of `log` outside its gap. A new rule counts new changes at
+// once, and closes its gap, the older history, in steps. The counts are stored only now and then, so a new ledger first
 // counts the rows after them.
 
 internal import Etcd
