@@ -25,8 +25,6 @@ final class ClusterClient {
 
     init(_ endpoints: EndpointFlags) { self.endpoints = endpoints }
 
-    var endpointCount: Int { endpoints.urls.count }
-
     private var currentURL: EndpointURL { endpoints.urls[position % endpoints.urls.count] }
 
     /// Makes a call, and converts any failure to a `CommandError`.
@@ -74,6 +72,20 @@ final class ClusterClient {
                 usleep(Self.pauseMicroseconds)
             }
         }
+    }
+
+    /// Like `attempt`, but skips endpoints that do not implement the method; nil if none does.
+    func attemptIfImplemented<Response: WireDecodable>(
+        _ method: Method, _ request: [UInt8]
+    ) throws(ClientError) -> Response? {
+        for _ in endpoints.urls {
+            do throws(ClientError) {
+                return try attempt(method, request) as Response
+            } catch .refused(let status) where status.code == .unimplemented {
+                skipMember()
+            }
+        }
+        return nil
     }
 
     /// Pipelines calls on one connection; returns each one's response, or the status with which it was refused.

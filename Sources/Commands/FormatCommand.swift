@@ -90,17 +90,14 @@ enum FormatCommand {
     ) throws(CommandError) -> FormatResponse? {
         let request = FormatRequest.with { $0.version = version }.encoded()
         return try EndpointFlags.withClientErrors { () throws(ClientError) -> FormatResponse? in
-            for _ in 0..<cluster.endpointCount {
-                do throws(ClientError) {
-                    return try cluster.attempt(.format, request)
-                } catch .refused(EtcdError.leaseNotFound.status) {
-                    return nil
-                } catch .refused(let status) where status.code == .unimplemented {
-                    cluster.skipMember()
-                } catch .refused(EtcdError.permissionDenied.status) {
-                    throw .protocolError(
-                        reason: "etcdserver: permission denied: the role root is needed")
-                }
+            do throws(ClientError) {
+                let response: FormatResponse? = try cluster.attemptIfImplemented(.format, request)
+                if let response { return response }
+            } catch .refused(EtcdError.leaseNotFound.status) {
+                return nil
+            } catch .refused(EtcdError.permissionDenied.status) {
+                throw .protocolError(
+                    reason: "etcdserver: permission denied: the role root is needed")
             }
             // An older member may have been cut off from a format 2 cluster. Rule that out with a linearizable read.
             let probe = RangeRequest.with { ($0.key, $0.countOnly) = (Bytes([0]), true) }

@@ -32,15 +32,10 @@ struct QuotaClient {
 
     /// Returns nil if the leader does not know the RPC, or no endpoint does.
     func attempt(_ request: QuotaRequest) throws(ClientError) -> QuotaResponse? {
-        for _ in 0..<client.endpointCount {
-            do throws(ClientError) {
-                return try client.attempt(.quota, request.encoded())
-            } catch .refused(EtcdError.leaseNotFound.status) {
-                return nil
-            } catch .refused(let status) where status.code == .unimplemented {
-                client.skipMember()
-            }
+        do throws(ClientError) {
+            return try client.attemptIfImplemented(.quota, request.encoded())
+        } catch .refused(EtcdError.leaseNotFound.status) {
+            return nil
         }
-        return nil
     }
 }
