@@ -54,13 +54,11 @@ struct SweepTotals {
     var counters: String {
         let virtual = Double(microseconds) / 1e6
         let happened = FaultKind.allCases.map { "\($0.name) \(faults.counts[$0.rawValue])" }
-        let reached = Mark.allCases.filter { marks.counts[$0.rawValue] > 0 }.map {
-            "\($0.name) \(marks.counts[$0.rawValue])"
-        }
+        let reached = marks.named.filter { $0.count > 0 }.map { "\($0.name) \($0.count)" }
         let points = BuggifyPoint.allCases.map {
             "\($0.name) \(buggify.hits[$0.rawValue]) of \(buggify.visits[$0.rawValue])"
         }
-        let missed = Mark.allCases.filter { marks.counts[$0.rawValue] == 0 }.map(\.name)
+        let missed = marks.named.filter { $0.count == 0 }.map(\.name)
         return """
             events \(steps), completed operations \(operations) \
             (\(Int(Double(operations) / max(virtual, 0.001))) per virtual second)

@@ -30,28 +30,41 @@ public enum Mark: Int, CaseIterable, Sendable {
     case replacedWithinTimeout
     /// A starting member that reached no quorum began serving clients after a delay.
     case servedWithoutQuorum
+
+    /// The name shown in reports.
+    public var name: String { "\(self)" }
+}
+
+/// A coverage mark that only reports show; new marks go here, because a new case of `Mark` would break a `switch`.
+enum InternalMark: Int, CaseIterable {
     /// A quota rule refused a write; its usage was compared with the model; an older leader invalidated the counts.
     case quotaRuleReached, quotaUsageCompared, quotaCountsInvalidated
     /// A request or background work failed, and the leader discarded its whole batch.
     case batchDiscarded
-
-    /// The name shown in reports.
-    public var name: String { "\(self)" }
 }
 
 /// Counts how often each coverage mark is reached.
 public final class Marks {
     /// How often each mark was reached, indexed by raw value.
     public private(set) var counts = [Int](repeating: 0, count: Mark.allCases.count)
+    private var internalCounts = [Int](repeating: 0, count: InternalMark.allCases.count)
 
     /// Creates counters that are all zero.
     public init() {}
 
     func reach(_ mark: Mark) { counts[mark.rawValue] += 1 }
+    func reach(_ mark: InternalMark) { internalCounts[mark.rawValue] += 1 }
+
+    /// The names and counts of all marks.
+    var named: [(name: String, count: Int)] {
+        Mark.allCases.map { ($0.name, counts[$0.rawValue]) }
+            + InternalMark.allCases.map { ("\($0)", internalCounts[$0.rawValue]) }
+    }
 
     /// Adds another run's counts.
     public func add(_ other: Marks) {
         for position in counts.indices { counts[position] += other.counts[position] }
+        internalCounts = zip(internalCounts, other.internalCounts).map(+)
     }
 
     func note(_ event: ReplicaEvent) {
