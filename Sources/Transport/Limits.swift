@@ -94,6 +94,8 @@ enum Limits {
     static let idleNanoseconds: Int64 = 1_000_000_000
     /// The interval in which clients that hold memory are checked for progress while memory is short.
     static let progressCheckNanoseconds: Int64 = 250_000_000
+    /// How often a loop with such clients checks whether the process is about to run out of memory.
+    static let memoryCheckNanoseconds: Int64 = 25_000_000
     /// Bytes that may be written to a channel before checking how many of them the socket has accepted.
     static let uncheckedBytesMax = 8 << 10
     /// A connection with fewer calls than this is lightly loaded, and is preferred when calls are admitted.

@@ -78,6 +78,21 @@ struct SlowClientTests {
     }
 
     @Test(
+        "a process that is about to run out of memory disconnects a large holder at once",
+        arguments: [true, false])
+    func criticalMemory(isCritical: Bool) throws {
+        let harness = try connect()
+        _ = try request([30], on: harness)
+
+        memory.update(freeBytes: -1_000_000, isCritical: isCritical)
+        harness.loop.advanceTime(by: .nanoseconds(Limits.memoryCheckNanoseconds))
+
+        #expect(memory.count(of: .slowClient) == (isCritical ? 1 : 0))
+        #expect((harness.context.bufferedBytes == 0) == isCritical)
+        if !isCritical { try harness.close() }
+    }
+
+    @Test(
         "responses that wait for their connection are as slow as the connection",
         arguments: [true, false])
     func sharedConnection(isRead: Bool) throws {

@@ -25,6 +25,8 @@ package final class ClientMemory: Sendable {
     private let unread = Atomic<Int>(0)
     /// The usage that the process's free memory allows.
     private let residentLimit = Atomic<Int>(.max)
+    /// The usage that clients have to fall to at once, or the process may be killed.
+    private let survivalLimit = Atomic<Int>(.max)
     private let shortages = Mutex([Int](repeating: 0, count: MemoryShortage.allCases.count))
     private let report: Report
 
@@ -56,12 +58,19 @@ package final class ClientMemory: Sendable {
 
     /// Lowers the threshold for large messages when the process has less free memory than the accounting suggests.
     ///
-    /// - Parameter freeBytes: the bytes that the process may still allocate; may be negative.
-    package func update(freeBytes: Int) {
+    /// - Parameters:
+    ///   - freeBytes: the bytes that the process may still allocate; may be negative.
+    ///   - isCritical: whether the process is about to reach its limit, so that clients must give up the excess now.
+    package func update(freeBytes: Int, isCritical: Bool = false) {
         // Keep space for one large message, or a very small limit would refuse large messages permanently.
         let minimum = longLivedBytes + capacity / 4
-        residentLimit.store(max(usedBytes + freeBytes, minimum), ordering: .relaxed)
+        let limit = max(usedBytes + freeBytes, minimum)
+        residentLimit.store(limit, ordering: .relaxed)
+        survivalLimit.store(isCritical ? limit : .max, ordering: .relaxed)
     }
+
+    /// The bytes to take from clients without waiting to see which of them are slow.
+    package var criticalBytes: Int { max(0, usedBytes - survivalLimit.load(ordering: .relaxed)) }
 
     /// Counts and reports a shortage that affected a client.
     ///

@@ -28,6 +28,9 @@ final class MemoryMonitor: @unchecked Sendable {
 
     /// Idle memory is released at least this often.
     private static let idleMilliseconds: UInt64 = 10_000
+    /// The parts of the limit above which free memory is returned to the system, clients get no large messages, and
+    /// clients lose those that they hold. The rest is for the next batch, which can take a fifth within milliseconds.
+    private static let percents = (release: 60, admission: 80, critical: 85)
 
     /// Configures malloc; the first call must happen before any thread starts.
     ///
@@ -63,17 +66,19 @@ final class MemoryMonitor: @unchecked Sendable {
         let (limit, now) = (budget.limitBytes, MonotonicClock.now)
         var resident = Self.residentBytes()
         let sinceRelease = now.since(lastRelease)
-        if sinceRelease >= Self.idleMilliseconds || resident > limit / 10 * 7 && sinceRelease >= 100
-        {
+        let releaseBytes = limit / 100 * Self.percents.release
+        if sinceRelease >= Self.idleMilliseconds || resident > releaseBytes && sinceRelease >= 100 {
             lastRelease = now
             pages.releaseIdleMemory()
             malloc_trim(0)
             resident = Self.residentBytes()
         }
-        clients.update(freeBytes: limit / 100 * 85 - resident)
+        clients.update(
+            freeBytes: limit / 100 * Self.percents.admission - resident,
+            isCritical: resident > limit / 100 * Self.percents.critical)
         // Allocation runs at up to about 1 MiB per ms, so sleep 1 ms per MiB of headroom, or 1 s if the member is idle.
         let isIdle = resident < limit / 2 && clients.usedBytes < clients.capacity / 4
-        return isIdle ? 1000 : UInt64(min(max((limit / 10 * 7 - resident) >> 20, 20), 1000))
+        return isIdle ? 1000 : UInt64(min(max((releaseBytes - resident) >> 20, 20), 1000))
     }
 
     private func chargeDatabase() {

@@ -70,7 +70,9 @@ final class WriteAccount: ResponseHolder {
         let isSlow = progress.isSlow(
             holding: heldBytes, unwritten: channel.unwrittenBytes,
             isNetworkBusy: channel.isNetworkBusy, at: now)
-        if isSlow { channel.close(promise: nil) }
+        if isSlow { disconnect() }
         return isSlow
     }
+
+    func disconnect() { channel.close(promise: nil) }
 }

@@ -75,6 +75,8 @@ extension HTTP2Connection {
         return hasCanceled
     }
 
+    func disconnect() { context?.channel.close(promise: nil) }
+
     /// Closes the connection after its open calls; GOAWAY tells the client that any call in flight was not processed.
     func closeWhenIdle() {
         (isDraining, drainStartTime) = (true, loop.nowNanoseconds)

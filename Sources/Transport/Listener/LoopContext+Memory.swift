@@ -61,26 +61,42 @@ extension LoopContext {
     }
 
     /// Checks the clients periodically, for as long as any has unread responses or incomplete requests.
-    func watchClients() {
+    func watchClients(round: Int64 = 1) {
         guard !isWatchingClients else { return }
         isWatchingClients = true
-        eventLoop.scheduleTask(in: .nanoseconds(Limits.progressCheckNanoseconds)) {
+        let rounds = Limits.progressCheckNanoseconds / Limits.memoryCheckNanoseconds
+        eventLoop.scheduleTask(in: .nanoseconds(Limits.memoryCheckNanoseconds)) {
             self.isWatchingClients = false
-            if self.isUnderPressure { self.cancelSlowClients() }
+            self.disconnectIfCritical()
+            if round == rounds, self.isUnderPressure { self.cancelSlowClients() }
             if self.bufferedBytes + self.partialBytes + self.channelBytes > 0 {
-                self.watchClients()
+                self.watchClients(round: round % rounds + 1)
             }
         }
     }
 
+    /// The connections that hold more than `bytes`, the largest first.
+    private func holders(ofMoreThan bytes: Int) -> [any ResponseHolder] {
+        ((connections as [any ResponseHolder]) + accounts.values).filter { $0.heldBytes > bytes }
+            .sorted { $0.heldBytes > $1.heldBytes }
+    }
+
     private func cancelSlowClients() {
         let now = nowNanoseconds
-        let holders = ((connections as [any ResponseHolder]) + accounts.values).filter {
-            $0.heldBytes > ClientMemory.tinyBytesMax
-        }
-        for holder in holders.sorted(by: { $0.heldBytes > $1.heldBytes }) where !isRelieved {
+        for holder in holders(ofMoreThan: ClientMemory.tinyBytesMax) where !isRelieved {
             guard holder.cancelIfSlow(at: now) else { continue }
             memory.shared.record(.slowClient, client: holder.peer.address)
+        }
+    }
+
+    /// Telling a slow client takes seconds, which a process that is about to be killed does not have.
+    private func disconnectIfCritical() {
+        var excess = memory.shared.criticalBytes
+        guard excess > 0 else { return }
+        for holder in holders(ofMoreThan: ClientMemory.smallBytesMax) where excess > 0 {
+            excess -= holder.heldBytes
+            memory.shared.record(.slowClient, client: holder.peer.address)
+            holder.disconnect()
         }
     }
 }

@@ -10,4 +10,6 @@ protocol ResponseHolder: AnyObject {
     var heldBytes: Int { get }
     /// Cancels the calls or the connection if the client makes too little progress; returns whether it canceled any.
     func cancelIfSlow(at now: Int64) -> Bool
+    /// Closes the connection, whatever its progress.
+    func disconnect()
 }
