@@ -20,6 +20,8 @@ public final class GRPCClient {
         var messages: [[UInt8]] = []
         var fields: [String: String] = [:]
         var isClosed = false
+        /// Whether the request stream stays open after `body`.
+        var keepsSending = false
     }
 
     private let socket: ClientSocket
@@ -38,7 +40,12 @@ public final class GRPCClient {
     package private(set) var hasOversizedMessage = false
 
     /// Connects to `target`.
-    public init(to target: ClientTarget) throws(ClientError) {
+    public convenience init(to target: ClientTarget) throws(ClientError) {
+        try self.init(to: target, windowBytes: Self.windowBytes)
+    }
+
+    /// - Parameter windowBytes: how much the server may send ahead of this client's reads.
+    package init(to target: ClientTarget, windowBytes: Int32) throws(ClientError) {
         socket = try ClientSocket(to: target)
         (scheme, authority) = Self.origin(of: target)
         var callbacks: OpaquePointer?
@@ -54,12 +61,12 @@ public final class GRPCClient {
         let settings = [
             nghttp2_settings_entry(
                 settings_id: Int32(NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE.rawValue),
-                value: UInt32(Self.windowBytes)),
+                value: UInt32(windowBytes)),
             nghttp2_settings_entry(
                 settings_id: Int32(NGHTTP2_SETTINGS_ENABLE_PUSH.rawValue), value: 0),
         ]
         nghttp2_submit_settings(session, 0, settings, settings.count)
-        nghttp2_session_set_local_window_size(session, 0, 0, Self.windowBytes)
+        nghttp2_session_set_local_window_size(session, 0, 0, windowBytes)
     }
 
     deinit {
@@ -83,6 +90,18 @@ public final class GRPCClient {
     ) throws(ClientError) {
         precondition(calls.isEmpty, "a call while another one is open")
         current = try start(path, message, token: token, timeoutMilliseconds: timeoutMilliseconds)
+    }
+
+    /// Starts a stream that requires the server to have a leader, and whose sending half stays open.
+    ///
+    /// etcd's grpc-proxy ends a watch whose client has finished sending.
+    package func beginStream(_ path: String, _ message: [UInt8], token: String) throws(ClientError)
+    {
+        precondition(calls.isEmpty, "a call while another one is open")
+        current = try start(
+            path, message, token: token, timeoutMilliseconds: nil, metadata: [("hasleader", "true")]
+        )
+        current.keepsSending = true
     }
 
     /// Makes unary calls concurrently, and returns their results in the order of the messages.
@@ -115,7 +134,8 @@ public final class GRPCClient {
     }
 
     private func start(
-        _ path: String, _ message: [UInt8], token: String, timeoutMilliseconds: Int?
+        _ path: String, _ message: [UInt8], token: String, timeoutMilliseconds: Int?,
+        metadata: [(String, String)] = []
     ) throws(ClientError) -> OpenCall {
         let count = UInt32(message.count).bigEndian
         let body: [UInt8] = [0] + withUnsafeBytes(of: count) { Array($0) } + message
@@ -127,7 +147,7 @@ public final class GRPCClient {
         ]
         if !token.isEmpty { lines.append(("token", token)) }
         if let timeoutMilliseconds { lines.append(("grpc-timeout", "\(timeoutMilliseconds)m")) }
-        let stream = submit(lines)
+        let stream = submit(lines + metadata)
         guard stream > 0 else { throw .protocolError(reason: HTTP2Session.text(of: Int(stream))) }
         calls[stream] = call
         return call
@@ -246,10 +266,11 @@ public final class GRPCClient {
         of call: OpenCall, _ buffer: UnsafeMutableRawBufferPointer,
         _ flags: UnsafeMutablePointer<UInt32>
     ) -> Int {
+        guard !call.body.isEmpty else { return Int(NGHTTP2_ERR_DEFERRED.rawValue) }
         let count = min(buffer.count, call.body.count)
         call.body.prefix(count).withUnsafeBytes { buffer.copyMemory(from: $0) }
         call.body.removeFirst(count)
-        if call.body.isEmpty { flags.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue }
+        if call.body.isEmpty, !call.keepsSending { flags.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue }
         return count
     }
 
@@ -287,6 +308,15 @@ public final class GRPCClient {
             _, _, stream, bytes, count, owner in
             GRPCClient.of(owner).take(
                 UnsafeRawBufferPointer(start: bytes, count: count), on: stream)
+            return 0
+        }
+        // A stream that is still open for sending is not closed by the server's trailers.
+        nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks) { _, frame, owner in
+            guard let head = frame?.pointee.hd, head.type == NGHTTP2_HEADERS.rawValue,
+                UInt32(head.flags) & NGHTTP2_FLAG_END_STREAM.rawValue != 0,
+                let call = GRPCClient.of(owner).calls[head.stream_id], call.keepsSending
+            else { return 0 }
+            call.isClosed = true
             return 0
         }
         nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) { _, stream, _, owner in
