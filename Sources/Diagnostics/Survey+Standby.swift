@@ -55,7 +55,9 @@ extension Survey {
             record.comparedSecond > 0
                 ? "equal at revision \(record.comparedRevision), \(age) ago" : "not compared yet")
         if record.gapEnd > 0 {
-            parts.append("gap between revisions \(record.gapStart) and \(record.gapEnd)")
+            parts.append(
+                "gap between revisions \(record.gapStart) and \(record.gapEnd)"
+                    + (record.gapBackup.isEmpty ? "" : ", after the backup in \(record.gapBackup)"))
         }
         return parts.joined(separator: "; ")
     }
@@ -74,6 +76,8 @@ extension Survey {
                 "gap",
                 record.gapEnd > 0 ? JSON([JSON(record.gapStart), JSON(record.gapEnd)]) : .null
             ),
+            ("gap_time", JSON(record.gapSecond.timeText)),
+            ("gap_backup", record.gapBackup.isEmpty ? .null : JSON(record.gapBackup)),
         ])
     }
 
@@ -142,8 +146,9 @@ extension Survey {
                         + "\(record.strayRevision) to \(record.source)."
                 ],
                 fix:
-                    "Move the remaining clients, copy the keys that you need, and stop the former source. Removing "
-                    + "the --martlet-standby flags ends this check.")
+                    "Move the remaining clients, copy the keys that you need, and stop the former source. This check "
+                    + "ends when that follows this cluster, or when you remove the --martlet-standby flags."
+            )
         default: return nil
         }
     }

@@ -126,6 +126,11 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
         return String(host[..<colon])
     }
 
+    /// Whether a listener on this URL is reachable only from the local host.
+    package var isLoopback: Bool {
+        scheme.isUnix || host == "localhost" || host == "::1" || host.hasPrefix("127.")
+    }
+
     /// Whether a listener can bind to this URL without a DNS lookup.
     package var isBindable: Bool {
         scheme.isUnix || host == "localhost" || IPAddressText.isAddress(host)

@@ -9,6 +9,8 @@ internal import Member
 package final class ScratchFile {
     /// The `siblingPath` for commands that have no output file.
     package static let systemSiblingPath = "/var/tmp/martlet"
+    /// The space that a server's temporary files leave to its WAL, which may be on the same disk.
+    static let reserveBytes: UInt64 = 256 << 20
 
     /// The name of the input that is written to this file, for error messages.
     private let source: String

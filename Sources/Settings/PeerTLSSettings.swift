@@ -192,10 +192,3 @@ package struct PeerTLSSettings: Equatable, Sendable {
         }
     }
 }
-
-extension EndpointURL {
-    /// Whether a listener on this URL is reachable only from the local host.
-    fileprivate var isLoopback: Bool {
-        scheme.isUnix || host == "localhost" || host == "::1" || host.hasPrefix("127.")
-    }
-}

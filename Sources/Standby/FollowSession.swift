@@ -15,50 +15,40 @@ final class FollowSession {
     private static let probesMax = 64
     /// How long to wait for events before looking for barriers and tasks again.
     private static let pollMilliseconds: UInt64 = 20
+    /// How long the watch may owe events; each stall in a row doubles it, in case a large revision takes that long.
+    private static let stallMilliseconds: UInt64 = 5000
 
     let store: StandbyStore
     let source: SourceClient
+    let comparison: Comparison
+    let started: Tick
     var leases: LeaseMirror
     var users: UserMirror
-    private let sourceName: String
+    /// When the last change arrived, or when the session began.
+    private(set) var lastChange: Tick
     private let clusterID: UInt64
-    private var events: EventStream
+    private let events: EventStream
+    private var members = Schedule(milliseconds: 5000, pauseFactor: 50)
     /// The probes whose revisions have not been applied yet, oldest first.
     private var probes: [Probe] = []
     private var lastProbe: Probe?
     /// Since when the watch has owed events without sending a response.
     private var stalledSince: Tick?
-    private var comparisons: Schedule
-    private(set) var lastComparison = (end: Tick(milliseconds: 0), milliseconds: UInt64(0))
 
     var now: Tick { store.host.now }
 
-    /// Proves that the source continues the standby's history, and records that the standby follows it.
+    /// Records that the standby follows the source.
     init(
-        _ store: StandbyStore, _ source: SourceClient, at header: ResponseHeader,
-        _ settings: StandbySettings,
-        spoolPath: String
+        _ store: StandbyStore, _ source: SourceClient, _ events: EventStream,
+        at header: ResponseHeader,
+        _ comparison: Comparison
     ) throws(StandbyFailure) {
-        (self.store, self.source, sourceName, clusterID) = (
-            store, source, settings.source, header.clusterID
+        (self.store, self.source, self.events, self.comparison) = (
+            store, source, events, comparison
         )
-        (leases, users) = (
-            LeaseMirror(store, source), UserMirror(store, source, spoolPath: spoolPath)
-        )
-        comparisons = Schedule(
-            milliseconds: UInt64(settings.compareInterval.milliseconds), pauseFactor: 100)
-        // The watch comes first, so that the source cannot be replaced unnoticed between the proof and the watch.
-        events = try EventStream(
-            after: store.revision, at: header, from: source, for: store)
-        try check(header)
-        #if SIMULATION
-            if StandbyBug.historyUnchecked.isPlanted { return }
-        #endif
-        guard try compare() else {
-            throw .diverged(
-                "the source has compacted revision \(store.revision), which is the standby's last: it was restored, "
-                    + "or the standby was behind for too long")
-        }
+        (clusterID, started, lastChange) = (header.clusterID, store.host.now, store.host.now)
+        (leases, users) = (LeaseMirror(store, source), UserMirror(store, source))
+        try store.follow(header)
     }
 
     /// Does the work that is due, and applies the events that arrive within a moment.
@@ -66,45 +56,36 @@ final class FollowSession {
         // Users come first, because they can reveal a restore that has changed no key.
         if users.schedule.isDue(at: now) { try users.synchronize(confirms: false) }
         if leases.schedule.isDue(at: now) { try leases.synchronize() }
-        try receive()
-        if events.isFragmented, probes.isEmpty { try watchWithoutFragments() }
-        guard comparisons.isDue(at: now) else { return }
-        let start = now
-        _ = try compare()
+        if store.options.settings.discoversMembers, members.isDue(at: now) {
+            let start = now
+            try source.discoverMembers(for: store)
+            members.ran(for: now.since(start), until: now)
+        }
+        comparison.startIfDue()
+        let wasComparing = comparison.isRunning
+        try advance()
+        guard wasComparing, !comparison.isRunning else { return }
         try users.synchronize(confirms: true)
         try leases.synchronize(readsAll: true)
-        comparisons.ran(from: start, to: now)
     }
 
-    private func watchWithoutFragments() throws(StandbyFailure) {
-        store.needsFragments = false
-        let header = ResponseHeader(
-            clusterID: clusterID, memberID: 0, revision: store.revision, raftTerm: 0)
-        events = try EventStream(after: store.revision, at: header, from: source, for: store)
-        // The connection of the proof still works, so the new watch has reached the same source.
-        try probe()
-    }
-
-    /// Returns false if the source has compacted the standby's revision.
-    func compare() throws(StandbyFailure) -> Bool {
-        let start = now
-        guard try Comparison(store: store, source: source).run() else { return false }
-        lastComparison = (now, now.since(start))
-        comparisons.ran(from: start, to: now)
-        try store.apply(
-            .compared(source: sourceName, clusterID: clusterID, second: store.host.second))
-        return true
+    /// Applies the events that arrive within a moment, and compares a page if one is due.
+    func advance(isPaced: Bool = true) throws(StandbyFailure) {
+        try receive(within: isPaced ? comparison.pauseMilliseconds ?? .max : 0)
+        guard !isPaced || comparison.pauseMilliseconds == 0 else { return }
+        // After a compaction, the page is compared at a later revision.
+        _ = try comparison.comparePage(with: source)
     }
 
     /// Applies events until the standby has the revision that the source has now, and returns its header.
     func catchUp() throws(StandbyFailure) -> ResponseHeader {
         var header = try probe()
-        while store.revision < header.revision { try receive() }
+        while store.revision < header.revision { try receive(within: .max) }
         header.revision = store.revision
         return header
     }
 
-    func receive() throws(StandbyFailure) {
+    private func receive(within milliseconds: UInt64) throws(StandbyFailure) {
         try store.reload()
         if lastProbe.map({
             now.since($0.sent) >= Self.probeMilliseconds || $0.barrier < store.record.barrier
@@ -112,18 +93,24 @@ final class FollowSession {
             try probe()
         }
         let responseCount = events.responseCount
-        let changes = try events.next(within: Self.pollMilliseconds, bytes: store.commandBytes)
+        // A snapshot may have supplied the watch's first revisions.
+        let changes = try events.next(
+            within: min(milliseconds, Self.pollMilliseconds), bytes: store.commandBytes
+        ).filter { $0.record.revision.main > store.revision }
         stalledSince =
             probes.isEmpty || !changes.isEmpty || events.responseCount > responseCount
             ? nil : stalledSince ?? now
-        guard now.since(stalledSince ?? now) < events.stallMilliseconds else {
+        guard now.since(stalledSince ?? now) < Self.stallMilliseconds << min(store.stallCount, 6)
+        else {
+            store.stallCount += 1
             throw .failed(
                 "the watch sends nothing after revision \(store.revision), although the source has more"
             )
         }
         guard let last = changes.last?.record.revision.main else { return }
+        (lastChange, store.stallCount) = (now, 0)
         try leases.addLeases(of: changes)
-        try store.apply(.events(changes, timedFrom: firstTimedRevision(through: last)))
+        try store.apply(changes, timedFrom: firstTimedRevision(through: last))
         try settleProbes()
     }
 
@@ -159,11 +146,8 @@ final class FollowSession {
         guard header.clusterID == clusterID else {
             throw .failed("the endpoint now leads to another cluster")
         }
-        guard header.revision >= store.revision else {
-            throw .diverged(
-                "the source is at revision \(header.revision), below the standby's \(store.revision): it was "
-                    + "restored or emptied")
-        }
+        try store.requireRevision(in: header)
+        try store.follow(header)
     }
 
     private func settleProbes() throws(StandbyFailure) {

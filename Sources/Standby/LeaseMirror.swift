@@ -44,7 +44,7 @@ struct LeaseMirror {
     mutating func synchronize(readsAll: Bool = false) throws(StandbyFailure) -> [SourceLease] {
         let start = store.host.now
         let ids = (try source.call(.leaseLeases, milliseconds: 15_000) as SourceLeaseList).ids
-        schedule.ran(from: start, to: store.host.now)
+        schedule.ran(for: store.host.now.since(start), until: store.host.now)
         let (stored, listed) = (try store.leases(), Set(ids))
         attached.formIntersection(listed)
         known = Dictionary(
@@ -90,6 +90,17 @@ struct LeaseMirror {
                 return wait
             }
             return nil
+        }
+    }
+
+    /// Those of the leases that have keys, other than Kubernetes objects.
+    func withClientKeys(_ leases: [SourceLease]) throws(StandbyFailure) -> [SourceLease] {
+        try store.read { (keys, _) throws(StorageError) in
+            var found: [SourceLease] = []
+            for lease in leases where try keys.hasKubernetesObject(lease: lease.id) == false {
+                found.append(lease)
+            }
+            return found
         }
     }
 }

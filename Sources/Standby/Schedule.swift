@@ -17,7 +17,7 @@ struct Schedule {
 
     func isDue(at now: Tick) -> Bool { now >= next }
 
-    mutating func ran(from start: Tick, to end: Tick) {
-        next = end.advanced(milliseconds: max(intervalMilliseconds, pauseFactor * end.since(start)))
+    mutating func ran(for milliseconds: UInt64, until end: Tick) {
+        next = end.advanced(milliseconds: max(intervalMilliseconds, pauseFactor * milliseconds))
     }
 }

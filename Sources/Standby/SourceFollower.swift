@@ -1,58 +1,57 @@
 // SourceFollower.swift: what the leader of a standby does next, by the phase of its cluster.
-// Belongs here: connecting, stopping, and operators' tasks. Never here: threads and sockets (Server/Standby).
+// Belongs here: retries, stopping, and operators' tasks. Never here: starting a session (SessionStart.swift), threads
+// and sockets (Server/Standby).
 // Source: Standby.md. All that a successor needs is in the replicated state, so any failure just ends the session.
 
 internal import Etcd
 package import Member
 package import Raft
-package import Settings
+internal import Settings
 package import Storage
 
 /// Follows the source during one Raft term of its member; confined to one thread, on which it blocks.
 package final class SourceFollower {
     private static let idleMilliseconds: UInt64 = 100
-    private static let retryMillisecondsMax: UInt64 = 5000
+    private static let otherSiteMilliseconds: UInt64 = 5000
     private static let blockedMilliseconds: UInt64 = 600_000
+    /// A session that is current after this long ends the backoff.
+    private static let healthyMilliseconds: UInt64 = 5000
+    /// How long the source must be unreachable before other members try it; an election there is shorter.
+    private static let unreachableMilliseconds: UInt64 = 5000
 
-    private let settings: StandbySettings
-    private let clusterID: UInt64
-    private let spoolPath: String
-    private let quotaBytes: Int64?
     private let store: StandbyStore
+    private let comparison: Comparison
     private var session: FollowSession?
+    private var endpoints: SourceEndpoints
+    private var backoff = Backoff()
     /// After a promotion, the source's changes up to this revision were no writes.
     private var checkedRevision: Int64 = 0
-    private var endpointIndex = 0
-    private var failureCount = 0
     /// How many endpoints have failed the current task.
     private var taskFailures = (task: UInt64(0), count: 0)
-    private var nextAttempt = Tick(milliseconds: 0)
+    /// Since when no endpoint has responded, and how many have been tried; nil if the last one did.
+    private var unreached: (since: Tick, count: Int)?
+    /// How many endpoints have been tried since another member volunteered.
+    private var finalAttempts = 0
 
-    /// - Parameters:
-    ///   - term: a term in which this member leads and has applied an entry.
-    ///   - spoolPath: snapshots are stored temporarily next to this path.
+    /// - Parameter term: a term in which this member leads and has applied an entry.
     package init(
-        _ settings: StandbySettings, clusterID: UInt64, term: Term, pages: PageStore,
-        status: SharedStatus,
-        budget: MemoryBudget, quotaBytes: Int64? = nil, spoolPath: String, host: any StandbyHost
+        _ options: StandbyOptions, term: Term, pages: PageStore, status: SharedStatus,
+        host: any StandbyHost
     ) {
-        (self.settings, self.clusterID, self.spoolPath) = (settings, clusterID, spoolPath)
-        self.quotaBytes = quotaBytes
-        store = StandbyStore(pages, status: status, term: term, budget: budget, host: host)
+        store = StandbyStore(options, pages, status: status, term: term, host: host)
+        (comparison, endpoints) = (Comparison(store), SourceEndpoints(store))
     }
 
     package var term: Term { store.term }
     private var now: Tick { store.host.now }
-    private var endpoint: EndpointURL {
-        settings.endpoints[endpointIndex % settings.endpoints.count]
-    }
+    private var isOn: Bool { store.options.settings.isOn }
 
     /// Does the next piece of work, and returns how many milliseconds the caller should pause.
     package func step() -> UInt64 {
         do throws(StandbyFailure) {
             try store.reload()
-            try settings.isOn
-                ? advance() : refuseTask("this cluster's leader lacks --martlet-standby-of")
+            if session == nil { try seekSuccessor() }
+            try isOn ? advance() : refuseTask("this cluster's leader lacks --martlet-standby-of")
         } catch {
             session = nil
             handle(error)
@@ -61,22 +60,8 @@ package final class SourceFollower {
     }
 
     private func advance() throws(StandbyFailure) {
-        if let session {
-            if let task = store.task {
-                try store.apply(
-                    [.prepare, .check].contains(task.request.action)
-                        ? session.run(task) : task.succeeded)
-            } else {
-                try session.step()
-            }
-            if store.record.phase != .following { self.session = nil }
-            guard now.since(store.progress.currentAt ?? Tick(milliseconds: 0)) < 1000,
-                failureCount > 0
-            else { return }
-            (failureCount, store.progress.failure) = (0, "")
-            return
-        }
-        guard store.task != nil || now >= nextAttempt else { return }
+        if let session { return try advance(session) }
+        guard store.task != nil || hasVolunteer || now >= backoff.nextAttempt else { return }
         switch store.record.phase {
         case .copying, .following, .demoted: try connect()
         case .stopped where store.task != nil: try connect()
@@ -85,40 +70,38 @@ package final class SourceFollower {
         }
     }
 
-    private func connect() throws(StandbyFailure) {
-        let source = try SourceClient(endpoint, settings, host: store.host)
-        if store.record.phase == .demoted { try requireSuccessor(source) }
-        let header = try source.header()
-        guard header.clusterID != clusterID else {
-            throw .failed(
-                "it has this cluster's own ID: name another source, or start the standby with empty data directories "
-                    + "and another --initial-cluster-token")
+    private func advance(_ session: FollowSession) throws(StandbyFailure) {
+        if let task = store.task {
+            try store.apply(
+                [.prepare, .check].contains(task.request.action)
+                    ? session.run(task) : task.succeeded)
+        } else {
+            try session.step()
         }
-        guard (1..<1 << 42).contains(header.revision) else {
-            throw .failed("its revision is out of range")
-        }
-        store.progress.sourceRevision = header.revision
-        let (record, action) = (store.record, store.task?.request.action)
-        guard record.phase != .following || header.clusterID == record.sourceClusterID else {
-            throw .diverged(
-                "the source is now cluster \(header.clusterID.idText) instead of \(record.sourceClusterID.idText): it "
-                    + "was restored or replaced")
-        }
-        // Attempts that keep failing take at most a fifth of the source's time.
-        let start = now
-        defer { nextAttempt = now.advanced(milliseconds: min(4 * now.since(start), 60_000)) }
-        guard record.phase != .copying else { return try copy(from: source) }
-        do throws(StandbyFailure) {
-            try follow(source)
-        } catch .diverged where action == .replace {
-            try copy(from: try SourceClient(endpoint, settings, host: store.host))
-        }
+        if store.record.phase != .following { self.session = nil }
+        guard let current = store.progress.currentAt, current >= session.started,
+            now.since(current) < 1000
+        else { return }
+        store.cost = SourceCost()
+        if !store.progress.failure.isEmpty { store.progress.failure = "" }
+        if now.since(session.started) >= Self.healthyMilliseconds { backoff = Backoff() }
     }
 
-    private func copy(from source: SourceClient) throws(StandbyFailure) {
-        try store.copy(
-            from: source, at: try source.header(), beside: spoolPath, quotaBytes: quotaBytes)
-        try follow(source)
+    private func connect() throws(StandbyFailure) {
+        // A copy frees the space of the attempt before it.
+        guard !store.status.isOutOfSpace || store.record.phase == .copying || store.task != nil
+        else {
+            throw .failed("the standby has a NOSPACE alarm: raise its quota, or free disk space")
+        }
+        unreached = (unreached?.since ?? now, (unreached?.count ?? 0) + 1)
+        finalAttempts = hasVolunteer ? finalAttempts + 1 : 0
+        let (source, header) = try endpoints.connect { (source) throws(StandbyFailure) in
+            if store.record.phase == .demoted { try requireSuccessor(source) }
+        }
+        unreached = nil
+        if store.record.unreachableTerm != 0 { try store.apply(.reachability(true)) }
+        session = try SessionStart(store: store, comparison: comparison).run(source, at: header)
+        (checkedRevision, store.progress.isReplaced) = (0, false)
     }
 
     /// Two read-only clusters must not follow each other, so a demoted one follows another only if that is ahead.
@@ -134,44 +117,78 @@ package final class SourceFollower {
         }
     }
 
-    private func follow(_ source: SourceClient) throws(StandbyFailure) {
-        session = try FollowSession(
-            store, source, at: try source.header(), settings, spoolPath: spoolPath)
-        (checkedRevision, store.progress.isReplaced) = (0, false)
+    // MARK: another leader
+
+    private var hasVolunteer: Bool {
+        store.record.unreachableTerm == term.rawValue && store.record.volunteer != 0
     }
+
+    /// Asks the other members to try the source if this one cannot reach it, and makes a volunteer the leader.
+    private func seekSuccessor() throws(StandbyFailure) {
+        guard [.copying, .following].contains(store.record.phase) else { return }
+        if hasVolunteer {
+            guard !isOn || finalAttempts >= endpoints.count else { return }
+            let volunteer = MemberID(store.record.volunteer)
+            try store.apply(.reachability(false))
+            finalAttempts = 0
+            #if SIMULATION
+                if StandbyBug.volunteerIgnored.isPlanted { return }
+            #endif
+            return store.host.submit(.moveLeader(to: volunteer))
+        }
+        let isUnreachable = unreached.map {
+            now.since($0.since) >= Self.unreachableMilliseconds && $0.count >= endpoints.count
+        }
+        guard !isOn || isUnreachable == true, store.record.unreachableTerm != term.rawValue else {
+            return
+        }
+        try store.apply(.reachability(false))
+    }
+
+    // MARK: after a promotion
 
     /// Looks for a second primary: a former source that is written, or a promoted standby of this cluster.
     private func checkOtherSite() throws(StandbyFailure) {
-        nextAttempt = now.advanced(milliseconds: Self.retryMillisecondsMax)
-        let source = try SourceClient(endpoint, settings, host: store.host)
-        let phase = try source.record().phase
-        let header = phase.isReadOnly ? nil : try source.header()
+        let (source, clusterID) = (
+            try SourceClient(endpoints.current, for: store), store.options.clusterID
+        )
+        let theirs = try source.record()
+        let header = theirs.phase.isReadOnly ? nil : try source.header()
         // The source's address may have been moved to this cluster.
-        store.progress.isReplaced = phase == .promoted && header?.clusterID != clusterID
-        guard let header, header.clusterID != clusterID, store.record.phase == .promoted,
-            store.record.strayRevision == 0
-        else { return }
-        let start = checkedRevision > 0 ? checkedRevision : store.record.promotedRevision
-        if let revision = try source.write(after: start, through: header, for: store) {
-            try store.apply(.strayWrite(revision: revision))
+        store.progress.isReplaced = theirs.phase == .promoted && header?.clusterID != clusterID
+        let hasStrayWrite = store.record.strayRevision > 0
+        if hasStrayWrite, theirs.phase == .following, theirs.sourceClusterID == clusterID {
+            try store.apply(.strayWrite(revision: 0))
         }
-        checkedRevision = header.revision
+        if let header, header.clusterID != clusterID, store.record.phase == .promoted,
+            !hasStrayWrite
+        {
+            let start = checkedRevision > 0 ? checkedRevision : store.record.promotedRevision
+            if let revision = try source.write(after: start, through: header, for: store) {
+                try store.apply(.strayWrite(revision: revision))
+            }
+            checkedRevision = header.revision
+        }
+        (backoff, store.cost) = (Backoff(), SourceCost())
+        backoff.nextAttempt = now.advanced(milliseconds: Self.otherSiteMilliseconds)
     }
 
+    // MARK: failures
+
     private func handle(_ failure: StandbyFailure) {
-        guard failure != .interrupted, settings.isOn else {
-            nextAttempt = now
+        guard failure != .interrupted, isOn else {
+            backoff.nextAttempt = now
             return
         }
-        let reason = "\(endpoint): \(failure)"
-        (endpointIndex, failureCount) = (endpointIndex + 1, failureCount + 1)
-        let rounds = UInt64(min(failureCount / settings.endpoints.count, 8))
-        let pause = min(
-            Self.idleMilliseconds << rounds,
-            store.record.phase == .demoted ? 1000 : Self.retryMillisecondsMax)
-        nextAttempt = max(nextAttempt, now.advanced(milliseconds: pause))
+        let reason = "\(endpoints.current): \(failure)"
+        endpoints.advance()
+        backoff.failed(
+            at: now, cost: store.cost, endpointCount: endpoints.count,
+            pauseMax: store.record.phase == .demoted ? 1000 : 5000)
+        store.cost = SourceCost()
         if case .blocked = failure {
-            nextAttempt = now.advanced(milliseconds: Self.blockedMilliseconds)
+            backoff.nextAttempt = max(
+                backoff.nextAttempt, now.advanced(milliseconds: Self.blockedMilliseconds))
         }
         if store.record.phase.isReadOnly { store.progress.failure = reason }
         let task = store.task?.number ?? 0
@@ -182,19 +199,19 @@ package final class SourceFollower {
                     try store.apply(
                         .stop(reason: reason, sourceRevision: store.progress.sourceRevision))
                 }
-            } else if taskFailures.count <= settings.endpoints.count {
+            } else if taskFailures.count <= endpoints.count {
                 return
             }
             try refuseTask(reason + advice(after: failure))
         } catch {
-            // The next attempt finds the same difference, because it starts with a comparison.
+            // A later attempt finds the same difference, in its proof or in the comparison, which has not advanced.
             return
         }
     }
 
     private func advice(after failure: StandbyFailure) -> String {
         guard case .diverged = failure, store.task?.request.action == .resume else { return "" }
-        return store.progress.sourceRevision > store.revision + 1
+        return store.progress.sourceRevision > store.revision
             ? ". To discard the standby's data, save it with \"martlet snapshot save\", and add --replace"
             : ". If the source is right, start a new standby with empty data directories"
     }

@@ -5,6 +5,7 @@ package import Calls
 package import Etcd
 package import Member
 internal import Offline
+package import Settings
 
 /// Why a step of a standby failed.
 package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
@@ -20,6 +21,8 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
     case blocked(String)
     /// The source does not continue the standby's history, or that can no longer be proved.
     case diverged(String)
+    /// The source has compacted the standby's revision.
+    case overtaken
 
     package var description: String {
         switch self {
@@ -30,6 +33,7 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
                     ? ": --martlet-standby-user or the certificate must name a user with the role root"
                     : "")
         case .tooLarge: "a response exceeds an eighth of the memory limit"
+        case .overtaken: "the source has compacted the standby's last revision"
         case .failed(let reason), .blocked(let reason), .diverged(let reason): reason
         }
     }
@@ -37,6 +41,7 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
 
 /// A blocking connection to one member of the source, with one call at a time.
 package protocol SourceConnection: AnyObject {
+    /// Starts a call; a watch stays open for sending, and requires the member to have a leader.
     func begin(_ method: Method, _ request: [UInt8], token: String) throws(StandbyFailure)
     /// Waits until `next` would not block; returns false after the timeout.
     func wait(milliseconds: UInt64) throws(StandbyFailure) -> Bool
@@ -53,11 +58,49 @@ package protocol StandbyHost: AnyObject {
     /// The wall clock, in seconds since 1970.
     var second: Int64 { get }
     var isStopping: Bool { get }
-    func connect(to endpoint: EndpointURL) throws(StandbyFailure) -> any SourceConnection
+    func pause(milliseconds: UInt64)
+    /// - Parameter windowBytes: how much the source may send ahead of the standby's reads.
+    func connect(to endpoint: EndpointURL, windowBytes: Int32) throws(StandbyFailure)
+        -> any SourceConnection
+    /// The quota in the metrics of a member of the source; nil if they cannot be read.
+    func quotaBytes(at endpoint: EndpointURL) -> Int64?
+    /// Asks for a backup of the present state, which has `revision`; called repeatedly until there is one.
+    func backUp(revision: Int64) -> BackupState
+    /// Passes a request to the replica, without waiting for the outcome.
+    func submit(_ request: ReplicaRequest.Body)
     /// Blocks until the replica has committed or refused a command.
     func execute(_ command: StandbyCommand) throws(StandbyFailure) -> RequestOutcome
     /// Called whenever the progress changes.
     func publish(_ progress: StandbyProgress)
+}
+
+/// Whether a standby's state is in a backup, which stays once the standby has left its timeline.
+package enum BackupState {
+    case notConfigured, pending
+    case done(name: String)
+}
+
+/// What a member's configuration means for its part in a standby.
+package struct StandbyOptions {
+    package let settings: StandbySettings
+    package let clusterID: UInt64
+    package let budget: MemoryBudget
+    /// Temporary files are stored next to this path.
+    package let spoolPath: String
+    /// The limits that apply to clients after a promotion.
+    package var quotaBytes: Int64?
+    package var requestBytesMax = Int.max
+    package var operationsMax = Int.max
+    // Only the simulation lowers this.
+    var backlogRevisionsMax = EventStream.backlogRevisionsMax
+
+    package init(
+        _ settings: StandbySettings, clusterID: UInt64, budget: MemoryBudget, spoolPath: String
+    ) {
+        (self.settings, self.clusterID, self.budget, self.spoolPath) = (
+            settings, clusterID, budget, spoolPath
+        )
+    }
 }
 
 /// What the leader of a standby knows of its source.

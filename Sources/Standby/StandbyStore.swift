@@ -5,20 +5,28 @@ internal import Calls
 internal import Etcd
 internal import Member
 internal import Raft
+internal import Settings
 internal import Storage
 
 /// Each command is committed and published before the next is sent, so reads see all earlier commands.
 final class StandbyStore {
     let host: any StandbyHost
     let term: Term
-    let budget: MemoryBudget
+    let options: StandbyOptions
+    let status: SharedStatus
     private let reader: LoopStore
-    private let status: SharedStatus
     private(set) var record = StandbyRecord.empty
     private(set) var revision: Int64 = 1
     private var readIndex: LogIndex?
-    /// Whether a watch without fragments has failed, and the standby has not caught up since.
-    var needsFragments = false
+    private var sizes = WriteSizes()
+    /// The session's watch, which is read between all other steps.
+    weak var watch: EventStream?
+    /// Whether a watch has failed to deliver the next revision, so that a snapshot has to.
+    var needsSnapshot = false
+    /// How many watches in a row have stalled.
+    var stallCount = 0
+    /// The source's work since the standby was last current, or since the last failure.
+    var cost = SourceCost()
     var progress = StandbyProgress() {
         didSet { host.publish(progress) }
     }
@@ -26,15 +34,15 @@ final class StandbyStore {
     private static let leasesPerCommand = 1000
 
     init(
-        _ pages: PageStore, status: SharedStatus, term: Term, budget: MemoryBudget,
+        _ options: StandbyOptions, _ pages: PageStore, status: SharedStatus, term: Term,
         host: any StandbyHost
     ) {
-        (self.status, self.term, self.budget, self.host) = (status, term, budget, host)
+        (self.status, self.term, self.options, self.host) = (status, term, options, host)
         reader = LoopStore(pages: pages) { _ in }
     }
 
     /// The size at which a command with changes is sent; it is small, because each key may dirty another page.
-    var commandBytes: Int { min(512 << 10, budget.limitBytes / 2048) }
+    var commandBytes: Int { min(512 << 10, options.budget.limitBytes / 2048) }
 
     /// The operator's request that this leader has to execute.
     var task: StandbyTask? {
@@ -66,8 +74,51 @@ final class StandbyStore {
         guard record.epoch == epoch + ownChanges else { throw .interrupted }
     }
 
+    /// Lets long work read the watch, and notice an interruption.
+    func pause(milliseconds: UInt64) throws(StandbyFailure) {
+        if milliseconds > 0 { host.pause(milliseconds: milliseconds) }
+        watch?.drain()
+        try reload()
+    }
+
+    func requireRevision(in header: ResponseHeader) throws(StandbyFailure) {
+        guard header.revision < revision else { return }
+        throw .diverged(
+            "the source is at revision \(header.revision), below the standby's \(revision): it was restored or emptied"
+        )
+    }
+
+    /// Records the source that the standby follows, if anything about it has changed.
+    func follow(_ header: ResponseHeader) throws(StandbyFailure) {
+        let source = options.settings.source
+        guard
+            (record.phase, record.source, record.sourceClusterID, record.sourceTerm)
+                != (.following, source, header.clusterID, header.raftTerm)
+        else { return }
+        try apply(.follow(source: source, clusterID: header.clusterID, term: header.raftTerm))
+    }
+
+    func apply(_ events: [SourceChange], timedFrom: Int64) throws(StandbyFailure) {
+        try noteSizes(of: events)
+        try apply(.events(events, timedFrom: timedFrom))
+    }
+
+    func apply(rows: [SourceChange]) throws(StandbyFailure) {
+        try noteSizes(of: rows)
+        try apply(.rows(rows))
+    }
+
+    private func noteSizes(of changes: [SourceChange]) throws(StandbyFailure) {
+        sizes.add(changes)
+        guard sizes.bytesMax > record.writeBytesMax || sizes.putsMax > record.putsMax else {
+            return
+        }
+        try apply(.largestWrite(bytes: sizes.bytesMax, puts: sizes.putsMax))
+    }
+
     @discardableResult
     func apply(_ change: StandbyCommand.Change) throws(StandbyFailure) -> [UInt8] {
+        watch?.drain()
         switch try host.execute(StandbyCommand(change, term: term, epoch: record.epoch)) {
         case .message(let response):
             try reload(ownChanges: changesPhase(change) ? 1 : 0)
@@ -91,7 +142,7 @@ final class StandbyStore {
     private func changesPhase(_ change: StandbyCommand.Change) -> Bool {
         switch change {
         case .beginCopy, .endCopy, .stop: true
-        case .compared: record.phase != .following
+        case .follow: record.phase != .following
         default: false
         }
     }

@@ -12,11 +12,10 @@ internal import Storage
 struct UserMirror {
     private let store: StandbyStore
     private let source: SourceClient
-    private let spoolPath: String
     private(set) var schedule = Schedule(milliseconds: 10_000, pauseFactor: 20)
 
-    init(_ store: StandbyStore, _ source: SourceClient, spoolPath: String) {
-        (self.store, self.source, self.spoolPath) = (store, source, spoolPath)
+    init(_ store: StandbyStore, _ source: SourceClient) {
+        (self.store, self.source) = (store, source)
     }
 
     /// Copies the users if they have changed.
@@ -25,12 +24,12 @@ struct UserMirror {
     mutating func synchronize(confirms: Bool) throws(StandbyFailure) {
         let (start, second) = (store.host.now, store.host.second)
         if try hasChanged() ?? confirms {
-            let snapshot = try source.snapshot(beside: spoolPath)
+            let snapshot = try source.snapshot()
             try store.apply(.users(try spooling(snapshot.users), second: second))
         } else if confirms {
             try store.apply(.users(nil, second: second))
         }
-        schedule.ran(from: start, to: store.host.now)
+        schedule.ran(for: store.host.now.since(start), until: store.host.now)
     }
 
     /// Returns nil if only a snapshot can tell.
@@ -38,8 +37,7 @@ struct UserMirror {
         let ours = try store.read { (keys, _) throws(StorageError) in
             try AuthState.read(on: keys.connection)
         }
-        do throws(StandbyFailure) {
-            let theirs: SourceAuthStatus = try source.call(.authStatus)
+        if let theirs = try source.authStatus() {
             // Only enabling authentication keeps the auth revision, so the pair never decreases.
             let (current, copied) = (
                 (max(1, theirs.revision), theirs.isEnabled ? 1 : 0),
@@ -49,15 +47,11 @@ struct UserMirror {
                 throw .diverged("the source has older users than the standby: it was restored")
             }
             return current != copied
-        } catch .refused(let status) where status.code == .unimplemented {
-            // etcd 3.4 does not report its auth revision.
-            if source.hasToken, !ours.isEnabled { return true }
-            let users = (try source.call(.userList) as SourceNames).names.map(\.array)
-            let roles = (try source.call(.roleList) as SourceNames).names.map(\.array)
-            guard users == ours.users.map(\.name), roles == ours.roles.map(\.name) else {
-                return true
-            }
-            return users.isEmpty && roles.isEmpty ? false : nil
         }
+        if source.hasToken, !ours.isEnabled { return true }
+        let users = (try source.call(.userList) as SourceNames).names.map(\.array)
+        let roles = (try source.call(.roleList) as SourceNames).names.map(\.array)
+        guard users == ours.users.map(\.name), roles == ours.roles.map(\.name) else { return true }
+        return users.isEmpty && roles.isEmpty ? false : nil
     }
 }

@@ -106,7 +106,7 @@ def test_it_has_every_revision_and_lease_and_resumes_after_a_kill(release, stack
     lease = theirs.grant(700).ID
     theirs.txn(success=[op_put(b"/t/%d" % n, b"v", lease=lease) for n in range(100)])
     standby.kill()
-    for number in range(4):  # together they need fragments
+    for number in range(4):
         theirs.txn(success=[op_put(b"/big/%d" % n, bytes([number]) * 200_000) for n in range(4)])
     theirs.delete(b"/t/1", b"/t/5")
     ours = restart(stack, standby)
@@ -119,7 +119,7 @@ def test_it_has_every_revision_and_lease_and_resumes_after_a_kill(release, stack
     for number in range(20):
         theirs.put(b"/k", b"%d" % number)
         assert ours.get(b"/k").value == b"%d" % number
-    theirs.compact(last := theirs.revision())  # HashKV is refused at this revision
+    theirs.compact(last := theirs.revision())
     standby.restart()
     wait_until(lambda: state(standby).get("compared_revision") == last, "a comparison after the compaction")
     assert theirs.revision() == last
@@ -192,14 +192,15 @@ def test_an_emptied_source_stops_it_and_is_recovered_from_it(writes, stack, foll
     ours = restart(stack, standby)
     assert finding("standby-stopped", at(standby))[1]["exit"] == 2
     refused("resync", at(standby), saying="--replace" if writes else "new standby")
-    refused("resync", "--replace", "--yes", at(standby), saying="empty data directories")
+    if not writes:
+        refused("resync", "--replace", "--yes", at(standby), saying="empty data directories")
     refused("promote", at(standby), saying="stopped following")
     assert local(ours) == kept
     martlet("undo", "/", "--to=11", f"--from={standby.url}", "--yes", "--user=root:gone", at(source))
     assert contents(theirs) == kept
 
 
-@pytest.mark.parametrize(("writes", "size", "reason"), [(21, 1, "compacted to revision 23"), (22, 500_000, "quota")])
+@pytest.mark.parametrize(("writes", "size", "reason"), [(20, 1, "passed revision 21"), (22, 500_000, "quota")])
 def test_a_replacement_that_cannot_succeed_keeps_the_data(writes, size, reason, stack, follow):
     source, theirs = stack.enter_context(serving(etcd="3.5"))
     for number in range(20):
@@ -298,8 +299,12 @@ def test_a_resync_records_its_gap_and_keeps_the_old_timeline(stack, follow, tmp_
     standby.stop()
     theirs.delete(b"/gone")
     theirs.compact(after := theirs.put(b"/new", b"v").header.revision)
+    flags, standby.flags = standby.flags, [f"--martlet-standby-of={source.url}"]
+    standby.start()
+    finding("standby-stopped", at(standby), saying="only if it makes backups")
+    standby.stop()
+    standby.flags = flags
     ours = restart(stack, standby)
-    finding("standby-stopped", at(standby), saying="compacted")
     with ours.watch() as watch:
         watch.create(b"/", prefix_end(b"/"))
         martlet("resync", "--replace", "--yes", at(standby))

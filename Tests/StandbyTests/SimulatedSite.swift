@@ -4,6 +4,7 @@
 import Calls
 import Raft
 import Storage
+import Synchronization
 import TestSupport
 
 @testable import Etcd
@@ -12,16 +13,27 @@ import TestSupport
 @testable import Services
 @testable import Standby
 
+/// The milliseconds that a site has run.
+private final class SiteClock: Sendable {
+    let milliseconds = Atomic<Int64>(0)
+}
+
 final class SimulatedSite {
     static let tickMilliseconds: UInt64 = 25
 
     let world: ClusterWorld
+    private let clock = SiteClock()
     private(set) var routers: [RouterRig] = []
     private var partition: (member: Int, until: UInt64)?
 
     init(clusterID: UInt64, stored: [FaultyDisk] = [], standbyOf source: String = "") throws {
         world = try ClusterWorld(3, stored: stored, clusterID: clusterID, segmentBytes: 256 << 10) {
+            [clock] in
             $0.standbySource = source
+            $0.readClocks = {
+                let now = clock.milliseconds.load(ordering: .relaxed)
+                return ClockReading(wall: 1_800_000_000_000 + now, monotonic: now)
+            }
         }
         _ = world.awaitLeader()
         world.run(milliseconds: 200)
@@ -30,9 +42,8 @@ final class SimulatedSite {
 
     deinit { routers.forEach(close) }
 
-    /// Fragments are tiny, so that they end within revisions.
     private func router(of member: Int) -> RouterRig {
-        let rig = RouterRig(beside: world[member], fragmentBytesMax: 60)
+        let rig = RouterRig(beside: world[member])
         rig.loop.pass(milliseconds: world.now)
         return rig
     }
@@ -68,6 +79,7 @@ final class SimulatedSite {
             world.isolate(member, false)
             partition = nil
         }
+        clock.milliseconds.add(Int64(Self.tickMilliseconds), ordering: .relaxed)
         world.run(milliseconds: Self.tickMilliseconds)
         for rig in routers { rig.loop.pass(milliseconds: Self.tickMilliseconds) }
         settle()
@@ -102,6 +114,8 @@ final class SimulatedSite {
 final class SimulatedConnection: SourceConnection {
     private unowned let simulation: StandbySimulation
     private let rig: RouterRig
+    /// The member of the standby that has connected.
+    private let member: Int
     private var call = FakeCall()
     private var takenCount = 0
     /// When the next message of a watch arrives.
@@ -109,8 +123,8 @@ final class SimulatedConnection: SourceConnection {
     private var isWatch = false
     private var messageBytesMax = Int.max
 
-    init(_ simulation: StandbySimulation, to rig: RouterRig) {
-        (self.simulation, self.rig) = (simulation, rig)
+    init(_ simulation: StandbySimulation, from member: Int, to rig: RouterRig) {
+        (self.simulation, self.member, self.rig) = (simulation, member, rig)
     }
 
     deinit {
@@ -121,7 +135,9 @@ final class SimulatedConnection: SourceConnection {
 
     private func checkOpen() throws(StandbyFailure) {
         guard !simulation.isStopping else { throw .interrupted }
-        guard simulation.isLinkUp, simulation.source.routers.contains(where: { $0 === rig }) else {
+        guard simulation.isLinkUp, simulation.cutOffMember != member,
+            simulation.source.routers.contains(where: { $0 === rig })
+        else {
             throw .failed("the connection broke")
         }
     }
@@ -130,10 +146,9 @@ final class SimulatedConnection: SourceConnection {
         simulation.passStep()
         try checkOpen()
         (call, takenCount, isWatch) = (rig.call(method, request), 0, method == .watch)
-        if isWatch, case .create(let watch) = WatchRequest(valid: request), !watch.fragment {
-            messageBytesMax = 100
-        }
+        if isWatch, simulation.random(3) == 0 { messageBytesMax = 100 }
         simulation.source.settle()
+        simulation.calls.append(method)
     }
 
     func wait(milliseconds: UInt64) throws(StandbyFailure) -> Bool {

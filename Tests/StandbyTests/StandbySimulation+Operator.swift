@@ -9,20 +9,28 @@ import TestSupport
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
+@testable import Standby
 
 extension StandbySimulation {
-    func runLife() throws {
+    static let accidentCount: UInt64 = 7
+
+    func runLife(accident: UInt64) throws {
         try awaitPhase(.following)
         let backup = try source.backUp()
         try followThroughFaults()
-        switch random(3) {
+        switch accident {
         case 0: try pointAtWrongSource()
-        case 1: try restoreSource(from: backup)
-        default: try overtakeByCompaction()
+        case 1: try restoreSource(from: backup, compacts: false)
+        case 2: try restoreSource(from: backup, compacts: true)
+        case 3: try overtakeByCompaction(makesBackups: true)
+        case 4: try overtakeByCompaction(makesBackups: false)
+        case 5: try cutOffLeader()
+        default: try disconnectDuringWrites()
         }
         try followThroughFaults()
         try refuseEarlyPromotions()
         try random(3) == 0 ? forcePromotion() : promote()
+        try require(!calls.contains(.hashKV), "the standby has made the source scan its database")
     }
 
     private func awaitPhase(_ phase: StandbyRecord.Phase) throws {
@@ -48,7 +56,8 @@ extension StandbySimulation {
     private func command(_ action: StandbyRequest.Action) throws -> StandbyRecord {
         if action == .promote { try command(.check) }
         let request = StandbyRequest.with {
-            ($0.action, $0.quietMilliseconds, $0.renewalSeconds, $0.bump) = (action, 1000, 1, 1000)
+            ($0.action, $0.quietMilliseconds, $0.renewalSeconds, $0.bump) = (action, 6000, 1, 1000)
+            $0.derivesQuietPeriod = true
         }
         for _ in 0..<100 {
             let call = standby.call(.standby, request, on: random(3))
@@ -82,26 +91,61 @@ extension StandbySimulation {
     }
 
     /// The restored source has the same cluster ID, and passes the standby's revision before it can be reached.
-    private func restoreSource(from backup: [FaultyDisk]) throws {
+    private func restoreSource(from backup: [FaultyDisk], compacts: Bool) throws {
         (isTrusted, source) = (false, try SimulatedSite(clusterID: Self.sourceID, stored: backup))
-        passStandby()
+        passStandby(by: Int64(1 + random(3)))
+        if compacts { compactSource() }
         try expectStop()
         try replaceData()
     }
 
-    private func overtakeByCompaction() throws {
-        isLinkUp = false
+    private func overtakeByCompaction(makesBackups: Bool) throws {
+        (isLinkUp, self.makesBackups) = (false, makesBackups)
         try run(milliseconds: 500)
         source.call(.deleteRange, DeleteRangeRequest.with { ($0.key, $0.rangeEnd) = ("k", "k5") })
-        passStandby()
+        passStandby(by: Int64(1 + random(3)))
         compactSource()
         isLinkUp = true
-        try expectStop()
-        try replaceData()
+        guard makesBackups else {
+            try expectStop()
+            return try replaceData()
+        }
+        let revision = standby.newest.status.revision
+        try run(until: "resynchronization") { try standby.record().gapStart == revision }
+        try require(backups.contains(revision), "the standby has replaced data without a backup")
+        try awaitPhase(.following)
     }
 
-    private func passStandby() {
-        for number in source.newest.status.revision...standby.newest.status.revision + 3 {
+    private func cutOffLeader() throws {
+        (faults.standby, writes) = (false, true)
+        try run(milliseconds: 3000)
+        cutOffMember = standby.world.leader
+        let revision = source.newest.status.revision + 5
+        try run(until: "other leader") { standby.newest.status.revision > revision }
+        // Nobody reaches the source, so no member has a reason to take over.
+        let term = standby.newest.status.term
+        (isLinkUp, cutOffMember, writes) = (false, nil, false)
+        try run(milliseconds: 12_000)
+        isLinkUp = true
+        try run(until: "reconnection") { try standby.record().unreachableTerm == 0 }
+        try require(
+            standby.newest.status.term == term, "an outage of the source has moved the leadership")
+        faults.standby = true
+    }
+
+    private func disconnectDuringWrites() throws {
+        (isLinkUp, writes) = (false, true)
+        try run(milliseconds: 5000)
+        (isLinkUp, calls) = (true, [])
+        let revision = source.newest.status.revision
+        try run(until: "catch-up") { standby.newest.status.revision >= revision }
+        try require(calls.contains(.snapshot), "a watch was asked for a large backlog")
+        try require(try standby.record().gapStart == 0, "a catch-up has left a gap")
+    }
+
+    private func passStandby(by count: Int64) {
+        while source.newest.status.revision < standby.newest.status.revision + count {
+            let number = source.newest.status.revision
             source.call(.put, PutRequest.with { $0.key = Bytes("new\(number)") })
         }
     }
@@ -125,10 +169,20 @@ extension StandbySimulation {
 
     private func replaceData() throws {
         let (revision, timeline) = (standby.newest.status.revision, try timeline())
-        compactSource()
-        isTrusted = true
+        let watch = standby.call(
+            .watch,
+            WatchRequest.create(
+                .with { ($0.key, $0.rangeEnd, $0.startRevision) = ([0], [0], revision + 1) }))
+        (isTrusted, history, faults.standby) = (true, [:], false)
         try command(.replace)
         try awaitPhase(.following)
+        try run(milliseconds: 200)
+        faults.standby = true
+        let responses = try watch.messages.map(SourceEvents.init(decoding:))
+        try require(
+            responses.allSatisfy(\.events.isEmpty)
+                && responses.last?.compactRevision ?? 0 > revision + 1,
+            "a watch of the replaced data has continued")
         try require(try standby.record().gapStart == revision, "the gap is not recorded")
         try require(
             try self.timeline()?.parent == timeline?.id, "the new data has no timeline of its own")
@@ -149,7 +203,15 @@ extension StandbySimulation {
         (writes, faults.standby) = (false, random(2) == 0)
         try run(milliseconds: 1000 * UInt64(Self.lockSeconds))
         try require(try command(.promote).phase == .following, "promoted while a lease was renewed")
-        renews = false
+        (renews, heartbeatMilliseconds, faults.standby) = (false, 2500, false)
+        try run(milliseconds: 6000)
+        for _ in 0..<2 {
+            try run(until: "heartbeat") { now.milliseconds % 2500 < 200 }
+            try require(
+                try command(.promote).phase == .following, "promoted between two writes of a client"
+            )
+        }
+        (heartbeatMilliseconds, faults.standby) = (nil, random(2) == 0)
     }
 
     private func promote() throws {

@@ -20,7 +20,16 @@ final class StandbySimulation: StandbyHost {
     var source: SimulatedSite
     let standby: SimulatedSite
     var isLinkUp = true
+    /// A member of the standby that cannot reach the source.
+    var cutOffMember: Int?
+    var makesBackups = true
+    /// The revisions of the standby's backups.
+    private(set) var backups: [Int64] = []
+    /// The calls that the standby has made to the source.
+    var calls: [Method] = []
     var writes = true
+    /// A client that writes once in this many milliseconds, like the holder of a Kubernetes lock.
+    var heartbeatMilliseconds: UInt64?
     var renews = true
     /// The source's members fail at random, and so do the standby's, at any step of the follower.
     var faults = (source: false, standby: true)
@@ -33,6 +42,9 @@ final class StandbySimulation: StandbyHost {
 
     private var generator: SeededGenerator
     private var follower: (member: Int, rig: ReplicaRig, logic: SourceFollower)?
+    private var scouts: [Int: (rig: ReplicaRig, logic: SourceScout)] = [:]
+    /// The member whose scout is running.
+    private var scoutingMember: Int?
     private var failure: (any Error)?
     private var checkedIndex = LogIndex.zero
     private var standbyRevision: Int64 = 0
@@ -64,6 +76,7 @@ final class StandbySimulation: StandbyHost {
             if isStopping { startFollower() }
             let start = now
             let pause = follower?.logic.step() ?? 0
+            if cutOffMember != nil || !isLinkUp { runScouts() }
             while now.since(start) <= pause { tick() }
             if let failure { throw failure }
         }
@@ -79,14 +92,39 @@ final class StandbySimulation: StandbyHost {
         guard let member = standby.world.leader, standby.world[member].replica.hasCommittedInTerm
         else { return }
         let rig = standby.world[member]
+        let logic = SourceFollower(
+            options, term: rig.status.term, pages: rig.pages, status: rig.status, host: self)
+        follower = (member, rig, logic)
+    }
+
+    private func runScouts() {
+        for member in 0..<3 where member != follower?.member && !isStopping {
+            let rig = standby.world[member]
+            if scouts[member]?.rig !== rig || scouts[member]?.logic.term != rig.status.term {
+                scouts[member] = (
+                    rig,
+                    SourceScout(
+                        options, member: rig.replica.settings.identity.member,
+                        term: rig.status.term,
+                        pages: rig.pages, status: rig.status, host: self)
+                )
+            }
+            scoutingMember = member
+            scouts[member]?.logic.step()
+            scoutingMember = nil
+        }
+    }
+
+    private var options: StandbyOptions {
         var settings = StandbySettings()
         settings.endpoints = (0..<3).map { EndpointURL(scheme: .http, host: "source", port: $0) }
         settings.compareInterval = .seconds(8)
-        let logic = SourceFollower(
-            settings, clusterID: Self.standbyID, term: rig.status.term, pages: rig.pages,
-            status: rig.status,
-            budget: MemoryBudget(limitBytes: 2 << 20), spoolPath: "/tmp/martlet", host: self)
-        follower = (member, rig, logic)
+        // With so little memory, a command has a few changes, and a watch soon overflows into a file.
+        var options = StandbyOptions(
+            settings, clusterID: Self.standbyID, budget: MemoryBudget(limitBytes: 256 << 10),
+            spoolPath: "/tmp/martlet")
+        options.backlogRevisionsMax = 10
+        return options
     }
 
     func tick() {
@@ -95,6 +133,9 @@ final class StandbySimulation: StandbyHost {
             try source.tick()
             try standby.tick()
             if writes, now.milliseconds % 125 == 0 { write() }
+            if let heartbeatMilliseconds, now.milliseconds % heartbeatMilliseconds == 0 {
+                source.call(.put, PutRequest.with { $0.key = "heartbeat" })
+            }
             if renews, now.milliseconds % 1000 == 0 {
                 source.call(.leaseKeepAlive, LeaseKeepAliveRequest.with { $0.id = Self.lockLease })
                     .work = .none
@@ -109,7 +150,7 @@ final class StandbySimulation: StandbyHost {
 
     /// Called before each call and each command of the follower, and after each command was sent.
     func passStep() {
-        guard faults.standby, random(70) == 0 else { return }
+        guard faults.standby, scoutingMember == nil, random(70) == 0 else { return }
         do {
             try injectFault(into: standby)
         } catch {
@@ -197,8 +238,30 @@ final class StandbySimulation: StandbyHost {
             || rig.replica.tip == nil
     }
 
-    func connect(to endpoint: EndpointURL) -> any SourceConnection {
-        SimulatedConnection(self, to: source.routers[endpoint.port])
+    private var actingMember: Int { scoutingMember ?? follower?.member ?? 0 }
+
+    func pause(milliseconds: UInt64) {
+        let end = now.advanced(milliseconds: milliseconds)
+        while now < end { tick() }
+    }
+
+    func connect(to endpoint: EndpointURL, windowBytes: Int32) -> any SourceConnection {
+        SimulatedConnection(self, from: actingMember, to: source.routers[endpoint.port])
+    }
+
+    func quotaBytes(at endpoint: EndpointURL) -> Int64? { nil }
+
+    func backUp(revision: Int64) -> BackupState {
+        guard makesBackups else { return .notConfigured }
+        guard random(10) == 0 else { return .pending }
+        backups.append(revision)
+        return .done(name: "backup")
+    }
+
+    func submit(_ request: ReplicaRequest.Body) {
+        standby.world[actingMember].take(
+            ReplicaRequest(origin: .nobody, body: request, byteCount: 0))
+        standby.world.settle()
     }
 
     func execute(_ command: StandbyCommand) throws(StandbyFailure) -> RequestOutcome {

@@ -16,7 +16,7 @@ import Testing
     private static func run(seed: UInt64) throws -> [Int] {
         let simulation = try StandbySimulation(seed: seed)
         do {
-            try simulation.runLife()
+            try simulation.runLife(accident: seed % StandbySimulation.accidentCount)
         } catch {
             throw ModelFailure("seed \(seed): \(error)")
         }

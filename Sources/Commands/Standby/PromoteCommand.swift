@@ -26,10 +26,12 @@ enum PromoteCommand {
             flags: [
                 CommandFlag(
                     "dry-run", default: "false",
-                    "Only compare with the source and copy its users, which are the slow parts."),
+                    "Only compare with the source, copy its users, and list what would fail after the promotion."
+                ),
                 CommandFlag(
-                    "quiet-period", default: "1s",
-                    "How long the source must have no writes; at most 10m."),
+                    "quiet-period", default: "15s",
+                    "How long the source must have no writes; at most 10m. Unless given, it is shortened to fit the "
+                        + "source's recent writes."),
                 CommandFlag(
                     "renewal-interval", default: "0s",
                     "The longest time between a client's renewals of a lease. Defaults to half of each TTL."
@@ -67,12 +69,16 @@ enum PromoteCommand {
         var request = StandbyRequest.empty
         request.action = try flags.boolean("dry-run") ? .prepare : .check
         request.quietMilliseconds = try flags.duration("quiet-period").milliseconds
+        request.derivesQuietPeriod = !flags.isGiven("quiet-period")
         request.renewalSeconds = (try flags.duration("renewal-interval").milliseconds + 999) / 1000
         guard request.quietMilliseconds <= 600_000 else {
             throw .usage("--quiet-period must be at most 10m")
         }
         let waitSecondsMax = try flags.duration("wait").components.seconds
         var state = try client.run(request)
+        for warning in state.record.task.warnings {
+            Console.warn("Warning: \(RowText.line(warning))")
+        }
         let (seconds, reason) = (
             state.record.task.retrySeconds, RowText.line(state.record.task.refusal)
         )
@@ -84,6 +90,11 @@ enum PromoteCommand {
                 "The standby equals its source at revision \(state.record.comparedRevision), "
                     + "and has its leases and users."
             )
+            if state.record.task.quietSeconds > 1 {
+                Console.printLine(
+                    "A promotion would wait until the source has had no write for \(state.record.task.quietSeconds) s."
+                )
+            }
             if seconds > 0 {
                 Console.printLine("A promotion would now wait \(seconds) s: \(reason). \(advice).")
             }
@@ -99,6 +110,7 @@ enum PromoteCommand {
             Console.warn("Waiting \(seconds) s: \(reason).")
             sleep(UInt32(clamping: seconds))
             (request.quietRevision, request.quietMilliseconds) = (state.record.task.revision, 0)
+            request.derivesQuietPeriod = false
             state = try client.run(request)
         }
         guard state.record.phase == .following else { throw state.record.wrongPhase }

@@ -12,9 +12,10 @@ enum ResyncCommand {
             usage: "resync",
             purpose: "make a stopped standby follow its source again",
             summary: """
-                Follows the source again if it continues the standby's history. Otherwise it refuses, or with
-                --replace discards the standby's keys, leases and users, copies the source, and starts a new timeline.
-                The standby serves no keys during the copy, which continues if this command is interrupted.
+                Follows the source again if it continues the standby's history, or resynchronizes if the source has only
+                compacted it and the standby makes backups. Otherwise it refuses, or with --replace discards the
+                standby's keys, leases and users, copies the source, and starts a new timeline. The standby serves no
+                keys during a copy, which continues if this command is interrupted.
                 """,
             fileCount: 0,
             flags: [
@@ -43,7 +44,7 @@ enum ResyncCommand {
         }
         guard record.phase == .following else { throw record.wrongPhase }
         Console.printLine(
-            "Following \(RowText.line(record.source)); last compared at revision \(record.comparedRevision)."
+            "Following \(RowText.line(record.source)) at revision \(state.header.revision)."
         )
     }
 }

@@ -30,6 +30,11 @@ package struct StandbyRequest: FieldMessage, Hashable {
         package static let obsolete = Action(rawValue: 9)
         /// Promotes right after a successful `check`; a separate request, so that an interrupted command does not.
         package static let promote = Action(rawValue: 10)
+        /// Tells a leader that cannot reach the source that `member` can.
+        package static let volunteer = Action(rawValue: 11)
+
+        /// Whether only members send the action.
+        package var isInternal: Bool { [.barrier, .obsolete, .volunteer].contains(self) }
     }
 
     package var action = Action.read
@@ -41,6 +46,9 @@ package struct StandbyRequest: FieldMessage, Hashable {
     package var bump: Int64 = 0
     /// The revision after which a client's write prevents a promotion; 0 for the source's current revision.
     package var quietRevision: Int64 = 0
+    /// Whether `quietMilliseconds` is only the maximum of a period that follows from the source's history.
+    package var derivesQuietPeriod = false
+    package var member: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -51,6 +59,8 @@ package struct StandbyRequest: FieldMessage, Hashable {
         try fields.field(4, &renewalSeconds)
         try fields.field(5, &bump)
         try fields.field(6, &quietRevision)
+        try fields.field(7, &derivesQuietPeriod)
+        try fields.field(8, &member)
     }
 }
 
@@ -68,6 +78,10 @@ package struct StandbyTask: FieldMessage, Hashable {
     /// The store's revision, and the leader's monotonic clock, when the task finished.
     package var revision: Int64 = 0
     package var milliseconds: UInt64 = 0
+    /// What works on the source, and would fail after a promotion.
+    package var warnings: [String] = []
+    /// After a `prepare`, how long a promotion would wait for the source to be quiet.
+    package var quietSeconds: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -81,6 +95,8 @@ package struct StandbyTask: FieldMessage, Hashable {
         try fields.field(6, &retrySeconds)
         try fields.field(7, &revision)
         try fields.field(8, &milliseconds)
+        try fields.field(9, &warnings)
+        try fields.field(10, &quietSeconds)
     }
 }
 
@@ -121,6 +137,16 @@ package struct StandbyRecord: FieldMessage, Hashable {
     /// The source's endpoints, for messages.
     package var source = ""
     package var sourceClusterID: UInt64 = 0
+    /// The source's last known Raft term, which only a restore lowers.
+    package var sourceTerm: UInt64 = 0
+    /// The client URLs that the source has listed.
+    package var memberURLs: [String] = []
+    /// The Raft term of a leader that cannot reach the source, and a member that has reached it since; 0 for none.
+    package var unreachableTerm: UInt64 = 0
+    package var volunteer: UInt64 = 0
+    /// The most bytes, and the most puts, in one revision of the source.
+    package var writeBytesMax: Int64 = 0
+    package var putsMax: Int64 = 0
     package var stopReason = ""
     /// The source's revision when the standby stopped, which a forced promotion must exceed.
     package var stopRevision: Int64 = 0
@@ -133,6 +159,9 @@ package struct StandbyRecord: FieldMessage, Hashable {
     /// The last revision before, and the first readable revision after, the latest replacement of the data.
     package var gapStart: Int64 = 0
     package var gapEnd: Int64 = 0
+    /// The Unix time of that replacement, and the backup of the earlier data if the replacement was automatic.
+    package var gapSecond: Int64 = 0
+    package var gapBackup = ""
     /// The last revision that came from the source, once the cluster is promoted.
     package var promotedRevision: Int64 = 0
     /// A revision that a client wrote to the source after `promotedRevision`; 0 if none is known.
@@ -166,6 +195,14 @@ package struct StandbyRecord: FieldMessage, Hashable {
         try fields.field(16, &timelineIndex)
         try fields.field(17, &task)
         try fields.field(18, &stopRevision)
+        try fields.field(19, &sourceTerm)
+        try fields.field(20, &memberURLs)
+        try fields.field(21, &unreachableTerm)
+        try fields.field(22, &volunteer)
+        try fields.field(23, &writeBytesMax)
+        try fields.field(24, &putsMax)
+        try fields.field(25, &gapSecond)
+        try fields.field(26, &gapBackup)
     }
 }
 

@@ -39,7 +39,7 @@ struct EtcdRole: FieldMessage {
 /// All of a store's auth state except logins.
 package struct EtcdAuth: Equatable, Sendable {
     var isEnabled = false
-    var revision: UInt64 = 1
+    package var revision: UInt64 = 1
     var users: [AuthUserRow] = []
     var roles: [AuthRoleRow] = []
 

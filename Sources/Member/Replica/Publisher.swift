@@ -102,10 +102,13 @@ final class Publisher: ReplicaPart {
         }
     }
 
-    /// The published events from revision `first` on; nil if they exceed the memory budget for events.
+    /// The published events from revision `first` on; nil if watches have to read them from the store.
     private func events(from first: Int64) throws(StorageError) -> [ChangeEvent]? {
         var bytes = 0
-        return try store.read { (reader, _) throws(StorageError) -> [ChangeEvent]? in
+        return try store.read { (reader, view) throws(StorageError) -> [ChangeEvent]? in
+            guard try !StandbyRecord.voids(watchFrom: first, in: view, on: reader.connection) else {
+                return nil
+            }
             var events: [ChangeEvent] = []
             let cursor = try ChangeCursor(
                 reader: reader, from: PackedRevision(main: first, sub: 0))

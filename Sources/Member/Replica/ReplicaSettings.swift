@@ -20,7 +20,7 @@ package struct ReplicaSettings: Sendable {
     package var quorumFirstMilliseconds: UInt64 = 4
     /// Creates a replacement failure detector; only the simulator and the lab set it.
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
-    /// Reads the clocks that timestamp revisions; no decision depends on these times, and nil records none.
+    /// Reads the clocks that timestamp revisions; no decision of Raft depends on them, and nil records none.
     package var readClocks: (@Sendable () -> ClockReading)?
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int

@@ -363,6 +363,7 @@ package final class SharedStatus: Sendable {
     }
 
     package var isCorrupt: Bool { alarmKinds & 1 << UInt8(AlarmType.corrupt.rawValue) != 0 }
+    package var isOutOfSpace: Bool { alarmKinds & 1 << UInt8(AlarmType.noSpace.rawValue) != 0 }
 
     /// What the published state may serve.
     package var access: StoreAccess {

@@ -20,7 +20,7 @@ package enum ControlRequest: Sendable {
         case .format: .format
         case .quota: .quota
         case .archive(let request): request.action.isInternal ? nil : .archive
-        case .standby(let request): [.barrier, .obsolete].contains(request.action) ? nil : .standby
+        case .standby(let request): request.action.isInternal ? nil : .standby
         }
     }
 

@@ -23,8 +23,8 @@ extension Executor {
             try replay(changes)
             return []
         case .rows(let changes): try admit(changes)
-        case .finishTask(let task, _, _):
-            guard task == standby.task.number else { throw .refused(.canceled) }
+        case .finishTask(let task):
+            guard task.number == standby.task.number else { throw .refused(.canceled) }
         default: break
         }
         return try changingStandby { () throws(StorageError) in try apply(command.change) }
@@ -38,7 +38,11 @@ extension Executor {
     private func apply(_ change: StandbyCommand.Change) throws(StorageError) -> [UInt8] {
         switch change {
         case .events: preconditionFailure("events can be refused, so `run` applies them")
-        case .beginCopy(let revision): try beginCopy(compacted: revision)
+        case .beginCopy(let revision, let second, let backup):
+            if standby.phase != .copying {
+                (standby.gapSecond, standby.gapBackup) = (second, backup)
+            }
+            try beginCopy(compacted: revision)
         case .erase:
             let isEmpty = try HistoryEraser.step(on: keys.reader.connection) {
                 noteChanges(Self.changesPerErasedRow)
@@ -51,30 +55,38 @@ extension Executor {
             try jump(to: revision)
             if compacted > 0 { try restartCompaction() }
             standby.enter(.following)
-            standby.sourceClusterID = clusterID
+            (standby.sourceClusterID, standby.sourceTerm, standby.memberURLs) = (clusterID, 0, [])
         case .leases(let rows, let removed):
             for row in rows { try store(row) }
             for id in removed { try removeIfUnused(lease: id) }
         case .users(let users, let second):
             if let users { try replaceUsers(with: users) }
             standby.usersSecond = second
-        case .compared(let source, let clusterID, let second):
+        case .follow(let source, let clusterID, let term):
             if standby.phase != .following {
                 standby.enter(.following)
                 // Equal auth revisions prove nothing across a restore or a switch, so copy the users again.
                 standby.authRevision = 0
             }
-            (standby.source, standby.sourceClusterID) = (source, clusterID)
+            (standby.source, standby.sourceClusterID, standby.sourceTerm) = (
+                source, clusterID, term
+            )
+        case .compared(let second):
             (standby.comparedRevision, standby.comparedSecond) = (keys.revision, second)
+        case .members(let urls): standby.memberURLs = urls
+        case .reachability(let isReached):
+            (standby.unreachableTerm, standby.volunteer) = (isReached ? 0 : batch.term.rawValue, 0)
+        case .largestWrite(let bytes, let puts):
+            standby.writeBytesMax = max(standby.writeBytesMax, bytes)
+            standby.putsMax = max(standby.putsMax, puts)
         case .passBarrier(let number): standby.passedBarrier = number
         case .stop(let reason, let revision):
             standby.enter(.stopped)
             (standby.stopReason, standby.stopRevision) = (reason, revision)
             standby.refuseTask(reason)
-        case .finishTask(_, let refusal, let seconds):
-            (standby.task.isFinished, standby.task.refusal, standby.task.retrySeconds) = (
-                true, refusal, seconds
-            )
+        case .finishTask(let task):
+            standby.task = task
+            standby.task.isFinished = true
             (standby.task.revision, standby.task.milliseconds) = (keys.revision, now.milliseconds)
         case .strayWrite(let revision): standby.strayRevision = revision
         }

@@ -72,6 +72,8 @@ extension Executor {
         switch (request.action, standby.phase) {
         case (.read, _): break
         case (.barrier, .following): standby.barrier += 1
+        case (.volunteer, _) where standby.unreachableTerm == batch.term.rawValue:
+            standby.volunteer = request.member
         case (.prepare, .following), (.check, .following), (.resume, .following),
             (.resume, .stopped),
             (.resume, .demoted), (.replace, .following), (.replace, .stopped), (.replace, .demoted):
@@ -95,6 +97,8 @@ extension Executor {
             standby.enter(.demoted)
             standby.task.term = 0
             (standby.promotedRevision, standby.strayRevision, standby.sourceClusterID) = (0, 0, 0)
+            (standby.sourceTerm, standby.memberURLs) = (0, [])
+            (standby.comparedRevision, standby.comparedSecond) = (0, 0)
             leases.unshareAll()
         case (.cancelDemotion, .demoted):
             standby.enter(.none)

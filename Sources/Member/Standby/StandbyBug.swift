@@ -6,8 +6,16 @@
     package enum StandbyBug: String, CaseIterable, Sendable {
         /// A reconnection does not compare the source's history with the standby's.
         case historyUnchecked
-        /// A revision is applied before its last fragment has arrived.
-        case fragmentApplied
+        /// The replay of a snapshot applies the first changes of a revision alone.
+        case partOfRevisionApplied
+        /// An overtaken standby copies a source without checking that it descends from the standby's state.
+        case ancestryUnchecked
+        /// An overtaken standby replaces data that no backup has.
+        case replacedWithoutBackup
+        /// A leader that cannot reach the source keeps its leadership.
+        case volunteerIgnored
+        /// The quiet period does not depend on the pauses between the source's writes.
+        case pausesIgnored
         /// A copy that is repeated keeps the rows of the earlier data.
         case oldKeysKept
         /// A linearizable read does not wait for the source's revision.

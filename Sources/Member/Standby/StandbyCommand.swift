@@ -25,7 +25,9 @@ package struct SourceChange: Sendable {
 package struct StandbyCommand: Sendable {
     package enum Change: Sendable {
         /// Starts to copy a snapshot whose history is compacted up to a revision.
-        case beginCopy(compacted: Int64)
+        ///
+        /// If that replaces data, the Unix time and the backup of that data are recorded.
+        case beginCopy(compacted: Int64, second: Int64, backup: String)
         /// Removes some of the old keys; the response is empty once none is left.
         case erase
         case rows([SourceChange])
@@ -36,11 +38,17 @@ package struct StandbyCommand: Sendable {
         case leases([LeaseRow], removed: [Int64])
         /// Replaces the users with those that the source had at a Unix time; nil if they were unchanged then.
         case users(EtcdAuth?, second: Int64)
-        /// Records that the source equals the store, which makes a stopped or demoted cluster follow it.
-        case compared(source: String, clusterID: UInt64, second: Int64)
+        /// Records a source that continues the store, which makes a stopped or demoted cluster follow it.
+        case follow(source: String, clusterID: UInt64, term: UInt64)
+        /// Records that all keys equal the source's.
+        case compared(second: Int64)
+        case members([String])
+        /// Records whether this leader reaches the source, and forgets any volunteer.
+        case reachability(Bool)
+        case largestWrite(bytes: Int64, puts: Int64)
         case passBarrier(UInt64)
         case stop(reason: String, sourceRevision: Int64)
-        case finishTask(UInt64, refusal: String, retrySeconds: Int64)
+        case finishTask(StandbyTask)
         case strayWrite(revision: Int64)
     }
 

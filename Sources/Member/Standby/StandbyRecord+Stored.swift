@@ -36,6 +36,19 @@ extension StandbyRecord {
         throw .incompatible(file: "db", found: "a standby's unfinished copy of its source")
     }
 
+    /// Whether a watch that needs `revision` next has seen data that a standby has replaced since.
+    ///
+    /// The compacted revision usually says so, but it cannot if the source was just one revision ahead.
+    package static func voids(
+        watchFrom revision: Int64, in view: StoreView, on connection: Connection
+    )
+        throws(StorageError) -> Bool
+    {
+        guard revision <= view.compacted else { return false }
+        let gapStart = try Self(storedOn: connection).gapStart
+        return gapStart > 0 && revision <= gapStart + 1
+    }
+
     package var access: StoreAccess {
         phase == .copying ? .incomplete : phase.isReadOnly ? .readOnly : .readWrite
     }
@@ -57,5 +70,6 @@ extension StandbyRecord {
 
     mutating func enter(_ phase: Phase) {
         (self.phase, epoch, stopReason) = (phase, epoch + 1, "")
+        (unreachableTerm, volunteer) = (0, 0)
     }
 }

@@ -17,16 +17,13 @@ package final class SourceSnapshot {
         /// The last part is the checksum, so each part is written only after the next one arrives.
         private var last = Bytes()
 
-        /// The space that a download leaves to the WAL, which may be on the same disk.
-        private static let reserveBytes: UInt64 = 256 << 20
-
         package init(beside path: String) throws(CommandError) {
             file = try ScratchFile(for: "the source's snapshot", beside: path)
         }
 
         package func add(_ part: SnapshotPart) throws(CommandError) {
             if last.isEmpty, let free = file.freeBytes,
-                part.remainingBytes > free - min(free / 2, Self.reserveBytes)
+                part.remainingBytes > free - min(free / 2, ScratchFile.reserveBytes)
             {
                 throw .refused(
                     "the source's snapshot has \(Units.size(part.remainingBytes)), and only \(Units.size(free)) are "
@@ -55,37 +52,14 @@ package final class SourceSnapshot {
         }
     }
 
-    private static let rowBytes = 32
-
     private let store: EtcdStore
     private var cursor: BoltCursor?
+    /// The revision to which the last restore of the source has bumped it, once all changes were read; 0 for none.
+    package private(set) var bumpedRevision: Int64 = 0
 
     private init(_ store: EtcdStore) { self.store = store }
 
     package var compacted: Int64 { store.compacted ?? 0 }
-
-    /// Reads every change, and returns the snapshot's revision and roughly the bytes that it needs in a store.
-    package func measure(changeBytesMax: Int) throws(CommandError) -> (
-        revision: Int64, bytes: Int64
-    ) {
-        var (revision, bytes, largest) = (max(1, compacted), 0, 0)
-        try withFileErrors(store.file.path) { () throws(BoltError) in
-            let changes = try store.bolt.bucket("key")
-            while let changes, try changes.next() {
-                (bytes, largest) = (
-                    bytes + changes.value.count + Self.rowBytes, max(largest, changes.value.count)
-                )
-                guard largest <= changeBytesMax else { return }
-                revision = max(revision, try EtcdChange(changes).revision.main)
-            }
-        }
-        guard largest <= changeBytesMax else {
-            throw .refused(
-                "the source has a value of \(Units.size(largest)): raise the standby's memory limit"
-            )
-        }
-        return (revision, Int64(bytes + bytes / 8))
-    }
 
     package func users() throws(CommandError) -> EtcdAuth {
         try withFileErrors(store.file.path) { () throws(BoltError) in try EtcdAuth(store.bolt) }
@@ -94,6 +68,9 @@ package final class SourceSnapshot {
     package func leases() throws(CommandError) -> [LeaseRow] {
         try withFileErrors(store.file.path) { () throws(BoltError) in try store.leases() }
     }
+
+    /// Makes `nextChange` start again.
+    package func rewind() { cursor = nil }
 
     /// Returns the changes in order, and nil after the last.
     package func nextChange() throws(CommandError) -> SourceChange? {
@@ -104,7 +81,7 @@ package final class SourceSnapshot {
                 case .put(let kv, let revision): return SourceChange(kv, at: revision)
                 case .deletion(let key, let revision):
                     return SourceChange(.with { $0.key = key }, at: revision)
-                case .floor: continue
+                case .floor(let main): bumpedRevision = main
                 }
             }
             return nil

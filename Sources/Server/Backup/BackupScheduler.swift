@@ -16,20 +16,23 @@ internal import Synchronization
 /// The thread can block forever, for example on a network file system whose server is down. Other threads can therefore
 /// release its pinned pages (`abortIfTooSlow`) and shut down without it (`stop`).
 final class BackupScheduler: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner; `due`, `wasWriter`, `pendingUpload` and `cutOffPolls` to the
-    // thread; `monitor` guards the properties marked "Monitor".
+    // @unchecked Sendable: `thread` belongs to the owner; `monitor` guards the properties marked "Monitor"; the other
+    // variables belong to the thread.
     private let settings: BackupSettings
     private let writer: BackupWriter
     private let metrics: BackupMetrics
     private let logger: Logger
     private let isDesignatedWriter: @Sendable () -> Bool
     private let mayBeStale: @Sendable () -> Bool
+    private let gapStart: @Sendable () -> Int64
     private let uploader: BackupUploader?
     private let stopping = StopSignal()
     private var thread: SystemThread?
     /// When the next backup is due, on the monotonic clock, because the wall clock can jump.
     private(set) var due: UInt64 = 0
     private var wasWriter = false
+    private var hasFailed = false
+    private var lastGapStart: Int64 = 0
     /// The newest backup found in the directory, to be uploaded once this member is the designated writer.
     private var pendingUpload: BackupName?
     /// The consecutive polls at which this member was neither the designated writer nor up to date with a leader.
@@ -43,6 +46,8 @@ final class BackupScheduler: @unchecked Sendable {
     private var lastProgress: UInt64 = 0
     /// Monitor: whether `abortIfTooSlow` has aborted the running backup and reported the failure.
     private var isAborted = false
+    /// Monitor: whether a backup of the present revision is wanted now, and the last one that such a request found.
+    private var request: (isOpen: Bool, result: BackupName?) = (false, nil)
 
     /// The directories that scheduler threads of this process write to.
     ///
@@ -63,11 +68,13 @@ final class BackupScheduler: @unchecked Sendable {
     ///   - disk: the disk for the backups.
     ///   - uploader: uploads the backups to a bucket; nil for no upload.
     ///   - mayBeStale: whether this member is cut off from the leader, or cannot apply its entries.
+    ///   - gapStart: the revision at which a standby last replaced its data; 0 if it never did.
     ///   - isDesignatedWriter: whether this member should make the next backup.
     init(
         settings: BackupSettings, identity: Identity, pages: PageStore, dataDirectory: String,
         disk: any Disk = PosixDisk(), uploader: BackupUploader? = nil, metrics: BackupMetrics,
         logger: Logger, mayBeStale: @escaping @Sendable () -> Bool = { false },
+        gapStart: @escaping @Sendable () -> Int64 = { 0 },
         isDesignatedWriter: @escaping @Sendable () -> Bool
     ) {
         self.settings = settings
@@ -78,7 +85,7 @@ final class BackupScheduler: @unchecked Sendable {
         self.uploader = uploader
         self.metrics = metrics
         self.logger = logger
-        self.mayBeStale = mayBeStale
+        (self.mayBeStale, self.gapStart) = (mayBeStale, gapStart)
         self.isDesignatedWriter = isDesignatedWriter
     }
 
@@ -132,6 +139,21 @@ final class BackupScheduler: @unchecked Sendable {
         report(.tooSlow)
     }
 
+    /// Returns a backup with the store's present revision, or asks for one ahead of the schedule.
+    func requestBackup(of revision: Int64) -> BackupName? {
+        monitor.withLock {
+            request.isOpen = request.result?.revision != revision
+            return request.isOpen ? nil : request.result.take()
+        }
+    }
+
+    private func serveRequest() {
+        guard monitor.withLock({ exchange(&request.isOpen, with: false) }) else { return }
+        let name = writer.coveringBackup
+        monitor.withLock { request.result = name }
+        if name == nil, !hasFailed { due = 0 }
+    }
+
     private func note(_ reader: SnapshotReader) {
         monitor.lock()
         defer { monitor.unlock() }
@@ -157,19 +179,22 @@ final class BackupScheduler: @unchecked Sendable {
     /// Makes a backup if one is due; called periodically.
     func backUpIfDue() {
         let isWriter = isDesignatedWriter()
-        // The previous writer may have made backups in the same directory.
-        if isWriter, !wasWriter { due = nextDue() }
-        wasWriter = isWriter
+        // The previous writer may have made backups in the same directory, and replaced data has none yet.
+        let gap = gapStart()
+        if isWriter, !wasWriter || gap != lastGapStart { due = nextDue() }
+        (wasWriter, lastGapStart) = (isWriter, gap)
         cutOffPolls = !isWriter && mayBeStale() ? cutOffPolls + 1 : 0
         guard isWriter else { return uploadIfCutOff() }
         if let name = pendingUpload.take() { uploader?.note(name) }
+        serveRequest()
         guard MonotonicClock.nanoseconds >= due else { return }
         // Repeated backups of a stale state would displace newer data, but a survivor's last writes are worth one.
         if mayBeStale(), let name = writer.coveringBackup {
             uploader?.note(name)
             return
         }
-        let pause = makeBackup() ? interval : min(interval, Self.retryNanoseconds)
+        hasFailed = !makeBackup()
+        let pause = hasFailed ? min(interval, Self.retryNanoseconds) : interval
         due = MonotonicClock.nanoseconds + pause
     }
 
@@ -246,11 +271,15 @@ final class BackupScheduler: @unchecked Sendable {
         }
         // Logged once per attempt, before writing, so that it also appears if the backup fails for lack of space.
         if created == nil, let newest = removal.others.last {
-            logger.error(
-                """
-                backup directory has backups from another incarnation of this cluster; check that --data-dir is \
-                mounted
-                """,
+            let isExpected = gapStart() > 0
+            logger.log(
+                level: isExpected ? .warning : .error,
+                isExpected
+                    ? "backups from before the standby replaced its data are kept until you remove them"
+                    : """
+                    backup directory has backups from another incarnation of this cluster; check that --data-dir is \
+                    mounted
+                    """,
                 metadata: [
                     "directory": "\(settings.directory)", "count": "\(removal.others.count)",
                     "newest": "\(newest.text)",

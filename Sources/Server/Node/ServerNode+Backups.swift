@@ -1,6 +1,7 @@
 // ServerNode+Backups.swift: sets up scheduled and continuous backups, and decides which member writes them.
 // Belongs here: assembly. Never here: making a backup (Server/Backup).
 
+internal import Etcd
 internal import Logging
 internal import Member
 internal import Settings
@@ -20,6 +21,7 @@ extension ServerNode {
             dataDirectory: configuration.dataDirectory, uploader: uploader, metrics: backupMetrics,
             logger: logger,
             mayBeStale: { status.leader == nil || status.isStalled },
+            gapStart: { [standby = metrics.standby] in standby.report.record.gapStart },
             isDesignatedWriter: { status.access != .incomplete && isDesignatedWriter() })
     }
 

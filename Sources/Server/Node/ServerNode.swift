@@ -154,7 +154,7 @@ final class ServerNode {
     private func connectComponents(_ sink: LogSink, in directory: DataDirectory) {
         standby = StandbyThread(
             configuration, identity, pages: pages, directory: directory.path, inbox: inbox,
-            metrics: metrics.standby, logger: logger)
+            backups: backups, metrics: metrics, logger: logger)
         member.replica.standbyCommandEnded = standby?.commandEnded
         member.replica.leaseExpired = audit?.leaseExpired
         inbox.setWake { [weak replicaLoop] in replicaLoop?.wake() }

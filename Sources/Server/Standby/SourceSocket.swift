@@ -18,22 +18,24 @@ final class SourceSocket: SourceConnection {
 
     /// Reads the certificates, so that a renewed one is used by the next connection.
     init(
-        to url: EndpointURL, _ settings: StandbySettings, messageBytesMax: Int,
+        to url: EndpointURL, _ settings: StandbySettings, messageBytesMax: Int, windowBytes: Int32,
         isInterrupted: @escaping () -> Bool
     )
         throws(StandbyFailure)
     {
-        let target = ClientTarget(
-            host: url.host, port: url.scheme.isUnix ? nil : url.port,
-            tls: url.scheme.isSecure ? settings.tls : nil)
-        client = try Self.calling { () throws(ClientError) in try GRPCClient(to: target) }
+        let target = settings.target(url)
+        client = try Self.calling { () throws(ClientError) in
+            try GRPCClient(to: target, windowBytes: windowBytes)
+        }
         client.messageBytesMax = messageBytesMax
         self.isInterrupted = isInterrupted
     }
 
     func begin(_ method: Method, _ request: [UInt8], token: String) throws(StandbyFailure) {
         try Self.calling { () throws(ClientError) in
-            try client.begin(method.path, request, token: token)
+            try method == .watch
+                ? client.beginStream(method.path, request, token: token)
+                : client.begin(method.path, request, token: token)
             try client.flush()
         }
     }
@@ -79,7 +81,26 @@ final class SourceSocket: SourceConnection {
 }
 
 extension StandbySettings {
-    fileprivate var tls: ClientTLS {
+    /// Reads the quota from the metrics of a member of the source; nil if its client port serves none.
+    func quotaBytes(at url: EndpointURL) -> Int64? {
+        do throws(ClientError) {
+            let text = try HTTPClient.request(target(url), "GET", "/metrics").body
+            let prefix = "etcd_server_quota_backend_bytes ".utf8
+            return text.split(separator: UInt8(ascii: "\n")).first { $0.starts(with: prefix) }
+                .flatMap { Double(String(decoding: $0.dropFirst(prefix.count), as: UTF8.self)) }
+                .flatMap { Int64(exactly: $0.rounded()) }
+        } catch {
+            return nil
+        }
+    }
+
+    fileprivate func target(_ url: EndpointURL) -> ClientTarget {
+        ClientTarget(
+            host: url.host, port: url.scheme.isUnix ? nil : url.port,
+            tls: url.scheme.isSecure ? tls : nil)
+    }
+
+    private var tls: ClientTLS {
         var tls = ClientTLS()
         (tls.trustedCAFile, tls.certificateFile, tls.keyFile) = (caFile, certFile, keyFile)
         tls.skipsVerification = skipsVerification

@@ -38,7 +38,7 @@ final class StandbyMetrics: Sendable {
         }
         gauge(
             "martlet_standby_lag_seconds",
-            "On a standby's leader, the time since it last had all of the source's revisions."
+            "On the leader of a standby or a demoted cluster, the time since it last had all of the source's revisions."
         ) { report, _ in
             Double(report.lagMilliseconds) / 1000
         }
@@ -53,6 +53,12 @@ final class StandbyMetrics: Sendable {
             "When the standby was last found equal to its source."
         ) { report, _ in
             Double(report.record.comparedSecond)
+        }
+        gauge(
+            "martlet_standby_gap_timestamp_seconds",
+            "When the standby last replaced its data, which left a gap in its history; 0 if it never did."
+        ) { report, _ in
+            Double(report.record.gapSecond)
         }
         gauge(
             "martlet_standby_former_source_written",
@@ -72,7 +78,6 @@ final class StandbyMetrics: Sendable {
             report.isReplaced = state.progress?.isReplaced == true
             guard let progress = state.progress, state.record.phase.isReadOnly else { return }
             report.failure = progress.failure
-            guard state.record.phase != .demoted else { return }
             report.sourceRevision = progress.sourceRevision
             // A new leader knows only when the last change arrived, which is an upper bound.
             report.lagMilliseconds =

@@ -1,6 +1,7 @@
 // StandbyThread.swift: the thread that follows the source while this member leads a standby.
 // Belongs here: clocks, waiting for the replica, and log lines. Never here: any decision (Standby).
 
+internal import Backup
 internal import Calls
 internal import Etcd
 internal import Logging
@@ -17,9 +18,10 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards `awaited` and `outcome`; `thread` is the owner's, the rest the thread's.
     private let configuration: Configuration
     private let identity: Identity
-    private let budget: MemoryBudget
+    private let options: StandbyOptions
     private let pages: PageStore
-    private let spoolPath: String
+    private let backups: BackupScheduler?
+    private let archive: ArchiveMetrics
     private let inbox: ReplicaInbox
     private let metrics: StandbyMetrics
     private let logger: Logger
@@ -29,6 +31,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private let ended = StopSignal()
     private var thread: SystemThread?
     private var follower: SourceFollower?
+    private var scout: SourceScout?
     private var record: StandbyRecord?
     private var readIndex = LogIndex.zero
     private let monitor = Monitor()
@@ -41,23 +44,28 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     init(
         _ configuration: Configuration, _ identity: Identity, pages: PageStore, directory: String,
-        inbox: ReplicaInbox,
-        metrics: StandbyMetrics, logger: Logger
+        inbox: ReplicaInbox, backups: BackupScheduler?, metrics: Metrics, logger: Logger
     ) {
-        (self.configuration, self.identity, self.pages, spoolPath) = (
-            configuration, identity, pages, "\(directory)/db"
-        )
+        (self.configuration, self.identity, self.pages) = (configuration, identity, pages)
+        (self.backups, archive) = (backups, metrics.archive)
         (self.inbox, self.metrics, self.logger, failures) = (
-            inbox, metrics, logger, RateLimitedWarning(logger)
+            inbox, metrics.standby, logger, RateLimitedWarning(logger)
         )
-        budget = configuration.memoryBudget
+        var options = StandbyOptions(
+            configuration.standby, clusterID: identity.clusterID,
+            budget: configuration.memoryBudget,
+            spoolPath: "\(directory)/db")
+        (options.quotaBytes, options.requestBytesMax, options.operationsMax) = (
+            configuration.quotaBackendBytes, configuration.requestBytesMax, configuration.maxTxnOps
+        )
+        self.options = options
         reader = LoopStore(pages: pages) { _ in }
     }
 
     func start() {
         thread = SystemThread { [self] in
             while stopping.pause(until: step() * 1_000_000 + MonotonicClock.nanoseconds) {}
-            follower = nil
+            (follower, scout) = (nil, nil)
             ended.trigger()
         }
     }
@@ -89,16 +97,25 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         let term = leadingTerm
         if term != follower?.term {
             follower = term.map {
-                SourceFollower(
-                    configuration.standby, clusterID: identity.clusterID, term: $0, pages: pages,
-                    status: inbox.status,
-                    budget: budget, quotaBytes: configuration.quotaBackendBytes,
-                    spoolPath: spoolPath, host: self)
+                SourceFollower(options, term: $0, pages: pages, status: inbox.status, host: self)
             }
             metrics.state.withLock { $0.progress = term.map { _ in StandbyProgress() } }
         }
         publishRecord()
-        return follower?.step() ?? Self.pollMilliseconds
+        if let follower { return follower.step() }
+        scoutIfAsked()
+        return Self.pollMilliseconds
+    }
+
+    private func scoutIfAsked() {
+        let term = inbox.status.term
+        guard record?.unreachableTerm == term.rawValue else { return scout = nil }
+        if scout?.term != term {
+            scout = SourceScout(
+                options, member: identity.member, term: term, pages: pages, status: inbox.status,
+                host: self)
+        }
+        scout?.step()
     }
 
     private func publishRecord() {
@@ -124,6 +141,13 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private func log(_ record: StandbyRecord, revision: Int64) {
         var metadata: Logger.Metadata = ["source": "\(record.source)", "revision": "\(revision)"]
         switch record.phase {
+        case .copying where record.gapStart > 0:
+            (metadata["revision"], metadata["backup"]) = (
+                "\(record.gapStart)", "\(record.gapBackup)"
+            )
+            logger.warning(
+                "replacing the standby's data, which leaves a gap in its history",
+                metadata: metadata)
         case .copying: logger.info("copying the source")
         case .following: logger.info("following the source", metadata: metadata)
         case .promoted:
@@ -154,9 +178,42 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     var second: Int64 { WallClock.secondsSince1970 }
     var isStopping: Bool { stopping.isTriggered || leadingTerm != follower?.term }
 
-    func connect(to endpoint: EndpointURL) throws(StandbyFailure) -> any SourceConnection {
+    func pause(milliseconds: UInt64) {
+        _ = stopping.pause(until: MonotonicClock.nanoseconds + milliseconds * 1_000_000)
+    }
+
+    func quotaBytes(at endpoint: EndpointURL) -> Int64? {
+        configuration.standby.quotaBytes(at: endpoint)
+    }
+
+    func backUp(revision: Int64) -> BackupState {
+        if let progress = archive.progress, progress.hash != 0, progress.revision == revision,
+            !progress.hasConflict
+        {
+            return .done(name: "chain \(progress.chain) of the archive")
+        }
+        guard let backups else {
+            return configuration.backup.isContinuous ? .pending : .notConfigured
+        }
+        return backups.requestBackup(of: revision).map { .done(name: $0.text) } ?? .pending
+    }
+
+    func submit(_ body: ReplicaRequest.Body) {
+        if case .moveLeader(let member) = body {
+            logger.warning(
+                "this member cannot reach the source, so one that can takes over",
+                metadata: ["member": "\(member.rawValue.idText)"])
+        }
+        var request = [ReplicaRequest(origin: .nobody, body: body, byteCount: 0)]
+        inbox.add(&request)
+    }
+
+    func connect(to endpoint: EndpointURL, windowBytes: Int32) throws(StandbyFailure)
+        -> any SourceConnection
+    {
         try SourceSocket(
-            to: endpoint, configuration.standby, messageBytesMax: budget.sourceMessageBytes
+            to: endpoint, configuration.standby, messageBytesMax: options.budget.sourceMessageBytes,
+            windowBytes: windowBytes
         ) { [unowned self] in
             // A long wait must not hide a forced promotion from the metrics.
             publishRecord()

@@ -32,8 +32,8 @@ final class MaintenanceService {
             .format: MethodHandler(by: replicaClient) { .control(.format($0)) },
             .quota: MethodHandler(by: replicaClient) { .control(.quota($0)) },
             .standby: MethodHandler(by: replicaClient) { (request: StandbyRequest) in
-                // A barrier needs no permission, so a client's counts as a read.
-                .control(.standby(request.action == .barrier ? .empty : request))
+                // A member's action needs no permission, so from a client it counts as a read.
+                .control(.standby(request.action.isInternal ? .empty : request))
             },
             .report: MethodHandler(report), .bundle: MethodHandler(bundle),
         ]

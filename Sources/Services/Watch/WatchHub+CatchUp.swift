@@ -81,6 +81,11 @@ extension WatchHub {
             let compactedRevision = try store.read {
                 (reader, state) throws(StorageError) -> Int64? in
                 guard step.position.main >= state.compacted else { return state.compacted }
+                if try StandbyRecord.voids(
+                    watchFrom: step.position.main, in: state, on: reader.connection)
+                {
+                    return state.compacted + 1
+                }
                 try step.read(reader)
                 return nil
             }

@@ -12,6 +12,7 @@ package struct StandbySettings: Sendable, Equatable {
     package var certFile = ""
     package var keyFile = ""
     package var skipsVerification = false
+    package var discoversMembers = false
     package var user = ""
     package var password = ""
     package var compareInterval = Duration.zero
@@ -50,6 +51,11 @@ extension FlagTable {
             "Client URLs of an etcd or Martlet cluster. A new cluster becomes a read-only standby of this source."
         ),
         Flag(
+            "martlet-standby-discover-members", default: "false", .standby,
+            .boolean(\.standby.discoversMembers),
+            "Also use the client URLs in the source's member list, so that its members can be replaced."
+        ),
+        Flag(
             "martlet-standby-insecure-skip-tls-verify", default: "false", .standby,
             .boolean(\.standby.skipsVerification),
             "Skip verification of the source's certificate. Allows man-in-the-middle attacks."),
@@ -63,7 +69,7 @@ extension FlagTable {
         Flag(
             "martlet-standby-compare-interval", default: "5m", .standby,
             .duration(\.standby.compareInterval, atLeast: .seconds(1)),
-            "Interval between comparisons with the source; at least 100 times as long as a comparison takes."
+            "Interval between comparisons with the source; at least 10 times as long as a comparison takes."
         ),
     ]
 }

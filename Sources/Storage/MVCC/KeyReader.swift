@@ -140,6 +140,20 @@ public final class KeyReader {
             try value(selectChange, 4))
     }
 
+    /// The keys and records of the newest changes, newest first.
+    package func lastChanges(count: Int) throws(StorageError) -> [(key: [UInt8], record: KeyRecord)]
+    {
+        let select = connection.statement(
+            "SELECT rev, crev, ver, lease, key FROM log ORDER BY rev DESC LIMIT ?")
+        defer { finish(select) }
+        select.bind(1, Int64(count))
+        var changes: [(key: [UInt8], record: KeyRecord)] = []
+        while try select.step() {
+            changes.append((Array(select.bytes(4)), KeyRecord(select, from: 0)))
+        }
+        return changes
+    }
+
     /// Like `withChange`, but passes only the length of the value, which is not decoded.
     public func withRecord<Result>(
         at revision: PackedRevision,

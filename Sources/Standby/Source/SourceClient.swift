@@ -15,26 +15,32 @@ final class SourceClient {
     static let scanMilliseconds: UInt64 = 120_000
     /// etcd cannot reuse freed pages while it sends a snapshot, so a slower download is abandoned.
     private static let snapshotBytesPerMillisecondMin: UInt64 = 1000
+    /// A faster download would compete with the source's clients for its disk, processors and network.
+    static let snapshotBytesPerMillisecondMax: UInt64 = 64_000
+    /// The source sends half of a window at once, so that of a download is small.
+    private static let windowBytes: (calls: Int32, watch: Int32) = (1 << 20, 8 << 20)
+    /// A wait is interrupted this often to read the watch.
+    private static let sliceMilliseconds: UInt64 = 50
     private static let leasesPerPipeline = 100
 
-    private let host: any StandbyHost
-    private let settings: StandbySettings
-    private let endpoint: EndpointURL
+    let endpoint: EndpointURL
+    private unowned let store: StandbyStore
     private let connection: any SourceConnection
     private var token = ""
 
-    init(_ endpoint: EndpointURL, _ settings: StandbySettings, host: any StandbyHost)
-        throws(StandbyFailure)
-    {
-        (self.endpoint, self.settings, self.host) = (endpoint, settings, host)
-        connection = try host.connect(to: endpoint)
+    init(_ endpoint: EndpointURL, for store: StandbyStore) throws(StandbyFailure) {
+        (self.endpoint, self.store) = (endpoint, store)
+        connection = try store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
         try logIn()
     }
+
+    private var host: any StandbyHost { store.host }
 
     /// Whether the source has required a login.
     var hasToken: Bool { !token.isEmpty }
 
     private func logIn() throws(StandbyFailure) {
+        let settings = store.options.settings
         guard !settings.user.isEmpty else { return }
         token = ""
         let request = AuthenticateRequest.with {
@@ -44,8 +50,11 @@ final class SourceClient {
             token =
                 (try attempt(.authenticate, request.encoded(), 4 * Self.callMilliseconds)
                 as LoginToken).token
-        } catch .refused(let status) where status.isAny(of: .authNotEnabled) {
-            return
+            store.cost.logins += 1
+        } catch .refused(let status) {
+            guard !status.isAny(of: .authNotEnabled) else { return }
+            if status.isAny(of: .authenticationFailed) { store.cost.logins += 1 }
+            throw .refused(status)
         }
     }
 
@@ -75,11 +84,18 @@ final class SourceClient {
     }
 
     private func next(within milliseconds: UInt64) throws(StandbyFailure) -> [UInt8]? {
-        guard try connection.wait(milliseconds: milliseconds) else {
-            throw .failed(
-                "no response within \(milliseconds / 1000) s: the member hangs, or has no quorum")
+        let deadline = host.now.advanced(milliseconds: milliseconds)
+        while try !connection.wait(milliseconds: Self.sliceMilliseconds) {
+            store.watch?.drain()
+            guard host.now < deadline else {
+                throw .failed(
+                    "no response within \(milliseconds / 1000) s: the member hangs, or has no quorum"
+                )
+            }
         }
-        return try connection.next()
+        let message = try connection.next()
+        store.cost.bytes += message?.count ?? 0
+        return message
     }
 
     static func decode<Response: WireDecodable>(_ message: [UInt8]) throws(StandbyFailure)
@@ -103,6 +119,17 @@ final class SourceClient {
         }
     }
 
+    /// Reads linearizably, because grpc-proxy responds to other reads from a cache; a demoted source refuses that.
+    func range(_ request: RangeRequest) throws(StandbyFailure) -> ReceivedRangeResponse {
+        do throws(StandbyFailure) {
+            return try call(.range, request.encoded(), milliseconds: 5 * Self.callMilliseconds)
+        } catch .refused(let status) where status.isAny(of: .readOnly) && !request.serializable {
+            var request = request
+            request.serializable = true
+            return try range(request)
+        }
+    }
+
     /// The source's own record; empty for etcd and for older releases.
     func record() throws(StandbyFailure) -> StandbyRecord {
         do throws(StandbyFailure) {
@@ -114,6 +141,28 @@ final class SourceClient {
         }
     }
 
+    /// The state of the source's authentication; nil while a member may run etcd 3.4.
+    ///
+    /// AuthStatus goes through etcd's log, and etcd before 3.4.31 panics on that entry, again at each restart.
+    func authStatus() throws(StandbyFailure) -> SourceAuthStatus? {
+        do throws(StandbyFailure) {
+            // The members of a cluster are at most one minor release apart.
+            let release = (try call(.status) as SourceStatus).release
+            guard release >= (3, 5) else { return nil }
+            if release == (3, 5) {
+                // This only reads, and succeeds only if the cluster's version, that of its oldest member, is 3.5.
+                let request = DowngradeRequest.with { ($0.action, $0.version) = (.validate, "3.4") }
+                _ = try call(.downgrade, request.encoded()) as ReceivedHeaderResponse
+            }
+            return try call(.authStatus)
+        } catch .refused(let status)
+            where [.unimplemented, .invalidArgument, .failedPrecondition].contains(status.code)
+            && !status.isAny(of: .userNameEmpty, .userNotFound)
+        {
+            return nil
+        }
+    }
+
     /// Returns those of the leases that still exist.
     func leases(_ ids: [Int64]) throws(StandbyFailure) -> [SourceLease] {
         var leases: [SourceLease] = []
@@ -121,6 +170,7 @@ final class SourceClient {
             let requests = ids[start...].prefix(Self.leasesPerPipeline).map { id in
                 LeaseTimeToLiveRequest.with { $0.id = id }.encoded()
             }
+            store.watch?.drain()
             // The first call renews an expired login, and notices a hung member early.
             leases.append(try call(.leaseTimeToLive, requests[0]))
             for message in try connection.pipeline(
@@ -132,15 +182,17 @@ final class SourceClient {
         return leases.filter { (1...Executor.leaseTTLMax).contains($0.granted) }
     }
 
-    /// Downloads a snapshot into a temporary file next to `path`.
-    func snapshot(beside path: String) throws(StandbyFailure) -> SourceSnapshot {
-        let spool = try spooling { () throws(CommandError) in try SourceSnapshot.Spool(beside: path)
+    /// Downloads a snapshot into a temporary file.
+    func snapshot() throws(StandbyFailure) -> SourceSnapshot {
+        let spool = try spooling { () throws(CommandError) in
+            try SourceSnapshot.Spool(beside: store.options.spoolPath)
         }
         try connection.begin(
             .snapshot, SnapshotRequest.with { $0.wantsEtcd = true }.encoded(), token: token)
         var deadline = host.now.advanced(milliseconds: Self.scanMilliseconds)
         // Martlet measures its database before it sends the first part.
         var timeout = Self.scanMilliseconds
+        var (due, unpaced) = (host.now, UInt64(0))
         while let message = try next(within: timeout) {
             let part: SnapshotPart = try Self.decode(message)
             try spooling { () throws(CommandError) in try spool.add(part) }
@@ -150,20 +202,21 @@ final class SourceClient {
             guard host.now < deadline else {
                 throw .failed("the snapshot arrives at less than 1 MB/s")
             }
+            unpaced += UInt64(part.blob.count)
+            guard unpaced >= 4 * Self.snapshotBytesPerMillisecondMax else { continue }
+            due = due.advanced(milliseconds: unpaced / Self.snapshotBytesPerMillisecondMax)
+            try store.pause(milliseconds: due.since(host.now))
+            (due, unpaced) = (max(due, host.now), unpaced % Self.snapshotBytesPerMillisecondMax)
         }
         return try spooling { () throws(CommandError) in try spool.finish() }
     }
 
-    /// Watches all keys on a second connection, whose flow control holds the events back during other calls.
-    func watch(after revision: Int64, fragments: Bool) throws(StandbyFailure)
-        -> any SourceConnection
-    {
+    /// Watches all keys on a second connection.
+    func watch(after revision: Int64) throws(StandbyFailure) -> any SourceConnection {
         let request = WatchCreateRequest.with {
-            ($0.key, $0.rangeEnd, $0.startRevision, $0.fragment) = (
-                [0], [0], revision + 1, fragments
-            )
+            ($0.key, $0.rangeEnd, $0.startRevision) = ([0], [0], revision + 1)
         }
-        let stream = try host.connect(to: endpoint)
+        let stream = try host.connect(to: endpoint, windowBytes: Self.windowBytes.watch)
         try stream.begin(.watch, WatchRequest.create(request).encoded(), token: token)
         return stream
     }

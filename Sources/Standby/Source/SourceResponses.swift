@@ -9,7 +9,6 @@ struct SourceEvents: WireDecodable {
     var isCanceled = false
     var compactRevision: Int64 = 0
     var cancelReason = ""
-    var isFragment = false
     var events: [ReceivedWatchResponse.Event] = []
 
     static var empty: Self { Self() }
@@ -21,7 +20,6 @@ struct SourceEvents: WireDecodable {
             case 4: isCanceled = try reader.bool(field)
             case 5: compactRevision = try reader.int64(field)
             case 6: cancelReason = try reader.string(field)
-            case 7: isFragment = try reader.bool(field)
             case 11:
                 events.append(.empty)
                 try reader.message(field, into: &events[events.count - 1])
@@ -66,15 +64,15 @@ struct SourceLease: FieldMessage {
     }
 }
 
-struct SourceHash: FieldMessage {
-    var hash: UInt64 = 0
-    var compactRevision: Int64 = 0
+struct SourceMembers: FieldMessage {
+    var header = ResponseHeader.empty
+    var members: [WireMember] = []
 
     static var empty: Self { Self() }
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(2, &hash)
-        try fields.field(3, &compactRevision)
+        try fields.field(1, &header)
+        try fields.field(2, &members)
     }
 }
 
@@ -104,8 +102,17 @@ struct SourceNames: FieldMessage {
 struct SourceStatus: FieldMessage {
     /// Includes a line for each alarm, in protobuf's text format: "memberID:1 alarm:CORRUPT".
     private var errors: [String] = []
+    private var version = ""
+    /// 0 before etcd 3.6.
+    var quotaBytes: Int64 = 0
 
     static var empty: Self { Self() }
+
+    /// The major and minor version of the member; zeros if it is unknown.
+    var release: (Int, Int) {
+        let numbers = version.split(separator: ".").prefix(2).compactMap { Int($0) }
+        return numbers.count == 2 ? (numbers[0], numbers[1]) : (0, 0)
+    }
 
     var hasCorruptAlarm: Bool {
         errors.contains { line in
@@ -116,6 +123,8 @@ struct SourceStatus: FieldMessage {
     }
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
+        try fields.field(2, &version)
         try fields.field(8, &errors)
+        try fields.field(12, &quotaBytes)
     }
 }

@@ -7,17 +7,27 @@ internal import Member
 internal import Storage
 
 extension SourceClient {
+    private static let eventMilliseconds: UInt64 = 20_000
+
     /// Returns a revision after `start` that a client wrote; nil if only leases ended up to `header`'s revision.
     func write(after start: Int64, through header: ResponseHeader, for store: StandbyStore)
         throws(StandbyFailure) -> Int64?
     {
         guard start < header.revision else { return nil }
-        var events = try EventStream(after: start, at: header, from: self, for: store)
+        guard header.revision - start <= EventStream.backlogRevisionsMax else {
+            return try survivingWrite(after: start)
+        }
+        let events = try EventStream(after: start, of: header.clusterID, from: self, for: store)
         do throws(StandbyFailure) {
             for revision in start + 1...header.revision {
-                let changes = try events.next(within: events.stallMilliseconds, bytes: 1)
-                guard !changes.isEmpty else {
-                    throw .failed("the watch does not send revision \(revision)")
+                let deadline = store.host.now.advanced(milliseconds: Self.eventMilliseconds)
+                var changes: [SourceChange] = []
+                while changes.isEmpty {
+                    guard store.host.now < deadline else {
+                        throw .failed("the watch does not send revision \(revision)")
+                    }
+                    try store.pause(milliseconds: 0)
+                    changes = try events.next(within: 100, bytes: 1)
                 }
                 if changes.contains(where: \.record.isLive) { return revision }
                 // A sample from both ends bounds the cost of a large lease.
@@ -25,17 +35,21 @@ extension SourceClient {
                 if try !haveExpired(sample.map(\.key), at: revision) { return revision }
             }
             return nil
-        } catch  where events.compactRevision > 0 {
-            // Of compacted writes, only the keys that still exist can be found.
-            let request = RangeRequest.with {
-                ($0.key, $0.rangeEnd, $0.minModRevision, $0.keysOnly, $0.limit) = (
-                    [0], [0], start + 1, true, 1
-                )
-            }
-            let found: ReceivedRangeResponse = try call(
-                .range, request.encoded(), milliseconds: Self.scanMilliseconds)
-            return found.kvs.first?.modRevision
+        } catch  where events.compactRevision > 0 || error == .tooLarge {
+            return try survivingWrite(after: start)
         }
+    }
+
+    /// Of the writes that a watch cannot supply, only the keys that still exist can be found.
+    private func survivingWrite(after start: Int64) throws(StandbyFailure) -> Int64? {
+        let request = RangeRequest.with {
+            ($0.key, $0.rangeEnd, $0.minModRevision, $0.keysOnly, $0.limit) = (
+                [0], [0], start + 1, true, 1
+            )
+        }
+        let found: ReceivedRangeResponse = try call(
+            .range, request.encoded(), milliseconds: Self.scanMilliseconds)
+        return found.kvs.first?.modRevision
     }
 
     /// Whether deleted keys shared a lease that has ended; true if a compaction has removed the evidence.
@@ -44,10 +58,10 @@ extension SourceClient {
             var ids = Set<Int64>()
             for key in keys {
                 let request = RangeRequest.with {
-                    ($0.key, $0.revision, $0.serializable) = (key, revision - 1, true)
+                    ($0.key, $0.revision) = (key, revision - 1)
                 }
                 ids.insert(
-                    (try call(.range, request.encoded()) as ReceivedRangeResponse).kvs.first?.lease
+                    try range(request).kvs.first?.lease
                         ?? 0)
             }
             guard ids.count == 1, !ids.contains(0) else { return false }
