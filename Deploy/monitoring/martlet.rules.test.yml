@@ -93,6 +93,19 @@ tests:
           - {labels: '{alertname="MartletStandbyNotCompared", job="late"}', value: 1}
           - {labels: '{alertname="MartletStandbyStopped", job="restored"}', value: 1}
           - {labels: '{alertname="MartletStandbySplitBrain", job="promoted"}', value: 1}
+  - name: one site stays demoted, one is demoted during a switch, and two standbys have gaps of different ages
+    interval: 1m
+    input_series:
+      - {series: 'martlet_standby_phase{job="stuck"}', values: 5x90}
+      - {series: 'martlet_standby_phase{job="switching"}', values: 4x79 5}
+      - {series: 'martlet_standby_gap_timestamp_seconds{job="recent"}', values: 0x69 4200x20}
+      - {series: 'martlet_standby_gap_timestamp_seconds{job="old"}', values: 60x90}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="MartletDemoted", job="stuck"}', value: 1}
+          - {labels: '{alertname="MartletStandbyGap", job="recent"}', value: 1}
   - name: one certificate expires in ten days, another in twenty
     interval: 1m
     input_series:

@@ -146,6 +146,19 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the source does not continue the history of its standby"
           advice: See Standby.md, "When it stops following".
+      - alert: MartletStandbyGap
+        expr: time() - (martlet_standby_gap_timestamp_seconds > 0) < 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the standby has copied its source again, and its history has a gap"
+          advice: Run "martlet status". If the source was restored meanwhile, the standby's backups have the lost data.
+      - alert: MartletDemoted
+        expr: martlet_standby_phase == 5
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: the cluster is demoted, and follows no other site"
+          advice: Finish or cancel the switch. See Standby.md, "Planned switch between Martlet sites".
       - alert: MartletStandbyNotCompared
         expr: time() - martlet_standby_compared_timestamp_seconds > 3600 and martlet_standby_phase > 0 < 3
         for: 15m
