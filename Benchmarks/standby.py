@@ -1,9 +1,17 @@
 #!/usr/bin/env python3
 """standby.py: a standby of three members follows three etcd members under a real kube-apiserver, and replaces them.
 
-It measures the lag and etcd's CPU time, compares 100 revisions taken during faults, undoes the deletion of a
-namespace after a compaction, and switches the running API server over. The load is kubeload.py's.
-Needs root, ip and nft, and runs in a network namespace of its own. The exit status is 1 if any data differs.
+The load is kubeload.py's. Steps:
+
+  cost     etcd's CPU time with and without a standby, including one comparison per five minutes
+  lag      the delay until a watch on the standby gets a revision
+  faults   compares 100 revisions taken during leader kills and partitions
+  undo     undoes the deletion of a namespace after a compaction
+  resync   a standby with continuous backup is off for three compactions, and must follow and back up again
+  restore  etcd is restored from an older backup and written again, which must stop such a standby
+  switch   moves the running API server to the standby
+
+Needs root, ip and nft, and runs in a network namespace of its own. The exit status is 1 if a step fails.
 """
 import argparse
 import hashlib
@@ -11,12 +19,15 @@ import importlib
 import json
 import os
 import random
+import re
 import shutil
 import signal
+import subprocess
 import sys
 import tempfile
 import threading
 import time
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Any
@@ -33,11 +44,26 @@ STANDBYS = (4, 5, 6)
 SOURCE = ",".join(f"https://127.0.0.1:{n}2389" for n in MEMBERS)
 STANDBY = ",".join(f"https://127.0.0.1:{n}2379" for n in STANDBYS)
 ALL_KEYS = rpc.fbytes(1, b"\0") + rpc.fbytes(2, b"\0")
+STEPS = ("cost", "lag", "faults", "undo", "resync", "restore", "switch")
+# The API server keeps an entry under /registry/masterleases/ only for an address outside loopback's range.
+API_ADDRESS = "192.0.2.1"
+# The default of --martlet-standby-compare-interval.
+COMPARE_SECONDS = 300
+FOLLOWING, STOPPED = 2, 3
 
 
 def require(is_true: bool, text: str) -> None:
     if not is_true:
         raise SystemExit(f"FAILED: {text}")
+
+
+def selection(names: Sequence[str]) -> Callable[[str], list[str]]:
+    """The parser of an option that lists some of the names."""
+    def parse(text: str) -> list[str]:
+        if not set(text.split(",")) <= set(names):
+            raise argparse.ArgumentTypeError(f"choose from {','.join(names)}")
+        return text.split(",")
+    return parse
 
 
 def leader(members: list[Member]) -> Member:
@@ -57,9 +83,12 @@ class Bench:
                      for n in MEMBERS]
         self.standby: list[Member] = []
         leader(self.etcd)
-        stack.callback(kubeload.api_server(args, self.work).start().kill)
+        self.backups = self.work / "backups"
+        self.api_server = kubeload.api_server(args, self.work)
+        self.api_server.command += [f"--advertise-address={API_ADDRESS}", "--endpoint-reconciler-type=lease"]
+        stack.callback(self.api_server.kill)
         self.player = kubeload.Player(self.work)
-        wait_for("API server", lambda: self.get("/api/v1/namespaces/kube-node-lease"), 240)
+        self.start_api_server()
         self.cluster = kubeload.Cluster(self.player, args)
         for n in range(3):
             self.cluster.add_node(n)
@@ -67,15 +96,57 @@ class Bench:
 
     def start(self, n: int, program: Path, *flags: str) -> Member:
         member = Member(n, argparse.Namespace(store=program, store_flag=flags, images=None, out=self.work), self.work)
+        if n in MEMBERS and "Version: 3.5." in sh(program, "--version"):
+            member.command = [word.replace("--watch-progress-", "--experimental-watch-progress-")
+                              for word in member.command]
         self.stack.callback(member.start().kill)
         return member
 
-    def start_standby(self) -> None:
+    def start_api_server(self) -> None:
+        self.player.connections.clear()
+        self.api_server.start()
+        wait_for("API server", lambda: self.get("/api/v1/namespaces/kube-node-lease"), 240)
+
+    def start_standby(self, *more: str) -> None:
         flags = ["--initial-cluster=" + ",".join(f"m{n}=https://127.0.0.1:{n}2380" for n in STANDBYS),
-                 f"--martlet-standby-of={SOURCE}", *(f"--martlet-standby-{flag}" for flag in self.tls)]
+                 f"--martlet-standby-of={SOURCE}", *(f"--martlet-standby-{flag}" for flag in self.tls), *more]
         self.standby = [self.start(n, self.args.martlet, *flags) for n in STANDBYS]
-        wait_for("copy", lambda: all(m.metrics()["martlet_standby_compared_timestamp_seconds"] for m in self.standby),
-                 120)
+
+    def remove_standby(self) -> None:
+        for member in self.standby:
+            member.kill()
+            shutil.rmtree(member.home)
+        self.standby = []
+        shutil.rmtree(self.backups, ignore_errors=True)
+
+    def metric(self, name: str) -> list[float]:
+        return [member.metrics()[name] for member in self.standby]
+
+    def wait_compared(self) -> None:
+        wait_for("comparison", lambda: all(self.metric("martlet_standby_compared_timestamp_seconds")), 120)
+
+    def need_standby(self) -> None:
+        if not self.standby:
+            self.start_standby()
+            self.wait_compared()
+
+    def wait_archived(self) -> int:
+        """Waits until the standby and its archive have etcd's present revision, and returns that."""
+        revision = self.digest(12379)[0]
+        wait_for(f"revision {revision} in the archive", lambda: max(self.metric("martlet_archive_revision")) >= revision
+                 and min(self.metric("etcd_debugging_mvcc_current_revision")) >= revision, 180)
+        return revision
+
+    def start_archiving_standby(self) -> None:
+        self.remove_standby()
+        self.start_standby(f"--martlet-backup-dir={self.backups}", "--martlet-backup-continuous")
+        self.wait_compared()
+
+    def standby_status(self) -> Any:
+        # A finding makes the exit status nonzero.
+        command = [self.args.martlet, "status", "--format=json", f"--endpoints={STANDBY}"]
+        command += [f"--{flag}" for flag in self.tls]
+        return json.loads(subprocess.run(command, capture_output=True, check=False).stdout)
 
     def get(self, path: str) -> Any:
         status, text = self.player.call(None, "GET", path, accept="application/json")
@@ -113,24 +184,43 @@ class Bench:
     def load(self, seconds: float) -> None:
         self.cluster.play_load(time.monotonic(), time.monotonic() + seconds)
 
+    def cpu(self) -> float:
+        return sum(m.cpu() for m in self.etcd)
+
     def etcd_cpu(self) -> float:
-        before = sum(m.cpu() for m in self.etcd)
+        before = self.cpu()
         self.load(self.args.seconds)
         self.player.drain()
-        return sum(m.cpu() for m in self.etcd) - before
+        return self.cpu() - before
+
+    def comparison_cpu(self) -> float:
+        """Starts a standby, and returns what its first comparison costs an otherwise idle etcd."""
+        self.start_standby()
+        start, before = time.monotonic(), self.cpu()
+        wait_for("standby", lambda: self.metric("martlet_standby_phase"), 120)
+        deadline = start + 120
+        while FOLLOWING not in self.metric("martlet_standby_phase"):
+            require(time.monotonic() < deadline, "the copy does not end")
+            start, before = time.monotonic(), self.cpu()
+            time.sleep(0.02)
+        self.wait_compared()
+        time.sleep(0.5)  # for the users and leases, which are read last
+        after = self.cpu()
+        time.sleep(time.monotonic() - start)
+        return max(0, (after - before) - (self.cpu() - after))
 
     def measure_cost(self) -> None:
         self.etcd_cpu()  # until pods and events are being deleted too
         for _ in range(self.args.rounds):
-            for member in self.standby:
-                member.kill()
-                shutil.rmtree(member.home)
+            self.remove_standby()
             alone = self.etcd_cpu()
-            self.start_standby()
-            followed = self.etcd_cpu()
-            say(f"etcd's CPU: {alone:.2f} s alone, {followed:.2f} s with a standby: {followed / alone - 1:+.1%}")
+            comparison = self.comparison_cpu()
+            followed = self.etcd_cpu() + comparison * self.args.seconds / COMPARE_SECONDS
+            say(f"etcd's CPU: {alone:.2f} s alone, {followed:.2f} s with a standby: {followed / alone - 1:+.1%}, "
+                f"including a comparison of {comparison:.2f} s per {COMPARE_SECONDS} s")
 
     def measure_lag(self) -> None:
+        self.need_standby()
         follower = next(m for m in self.standby if m is not leader(self.standby))
         with ExitStack() as stack:
             theirs, ours = (self.arrivals(m.n * 10000 + 2379, stack) for m in (leader(self.etcd), follower))
@@ -140,6 +230,7 @@ class Bench:
             f"p99 {lags[len(lags) * 99 // 100]:.1f} ms, maximum {lags[-1]:.1f} ms")
 
     def check_faults(self) -> None:
+        self.need_standby()
         digests: dict[int, str] = {}
 
         def sample(count: int) -> None:
@@ -163,6 +254,7 @@ class Bench:
         say(f"equal at {equal} revisions, through 4 leader kills and 4 partitions")
 
     def check_undo(self) -> None:
+        self.need_standby()
         space = "/api/v1/namespaces/team-3"
 
         def uids() -> set[str]:
@@ -182,20 +274,107 @@ class Bench:
         require(uids() == pods and self.get(space)["status"]["phase"] == "Active", "the namespace did not return")
         say(f"a namespace with {len(pods)} pods is back on etcd after a compaction")
 
+    def check_resync(self) -> None:
+        def compacted() -> float:
+            return self.etcd[0].metrics()["etcd_debugging_mvcc_compact_revision"]
+        self.start_archiving_standby()
+        self.load(4 * self.args.compaction)
+        time.sleep(5)
+        old = self.wait_archived()
+        for member in self.standby:
+            member.kill()
+        seen = {compacted()}
+
+        def has_compacted() -> bool:
+            seen.add(compacted())
+            return len(seen) > 3
+        wait_for("three compactions", has_compacted, 6 * self.args.compaction)
+        start = time.monotonic()
+        for member in self.standby:
+            member.start()
+        self.wait_archived()
+        seconds = time.monotonic() - start
+        self.player.drain()
+        new, status = self.wait_archived(), self.standby_status()["standby"]
+        require(status["phase"] == "following" and bool(gap := status["gap"]) and old <= gap[0] < gap[1] <= new,
+                f"the standby does not report a gap between revisions {old} and {new}: {status}")
+        require(self.digest(12379, new)[1] == self.digest(42379, new)[1], "the keys differ after the resynchronization")
+        for revision in (old, new):
+            sh(self.args.martlet, "export", self.backups, f"--to={revision}", f"--output={self.work}/{revision}.db")
+        say(f"after three compactions, the standby followed and backed up again in {seconds:.1f} s; "
+            f"it reports the gap {status['gap']}, and revisions {old} and {new} can be exported")
+        self.remove_standby()
+
+    def cluster_id(self) -> int:
+        with self.channel(12379) as channel:
+            response = rpc.decode(channel.unary_unary(rpc.STATUS)(b"", timeout=30))
+        return int(rpc.one(rpc.decode(response[1][0]), 1))
+
+    def restore_etcd(self, backup: Path, bump: int) -> None:
+        cluster_id = self.cluster_id()
+        self.api_server.kill()
+        for member in self.etcd:
+            member.kill()
+        for member in self.etcd:
+            shutil.rmtree(member.home / "data")
+            flags = [word for word in member.command
+                     if word.startswith(("--name=", "--data-dir=", "--initial-cluster=", "--initial-advertise-"))]
+            sh(self.args.etcdutl, "snapshot", "restore", backup, *flags, f"--bump-revision={bump}", "--mark-compacted")
+            member.start()
+        leader(self.etcd)
+        require(self.cluster_id() == cluster_id, "the restore has changed the cluster ID")
+        self.start_api_server()
+
+    def check_restore(self) -> None:
+        # The first bump is the one that etcd advises. The second is no more than a busy cluster could have written.
+        for bump in (1_000_000_000, 10_000):
+            self.start_archiving_standby()
+            with self.channel(12379) as channel, (backup := self.work / "backup.db").open("wb") as file:
+                for part in channel.unary_stream("/etcdserverpb.Maintenance/Snapshot")(b"", timeout=120):
+                    file.write(rpc.one(rpc.decode(part), 3, b""))
+            self.load(10)
+            self.player.drain()
+            revision = self.wait_archived()
+            digest = self.digest(42379, revision)[1]
+            # The standby sees neither the outage nor the restored etcd before the API server has written to it.
+            for member in self.standby:
+                member.kill()
+            self.restore_etcd(backup, bump)
+            restored = self.digest(12379)[0]
+            self.load(12)
+            self.player.drain()
+            require(self.digest(12379)[0] > restored + 100, "the API server does not write to the restored etcd")
+            for member in self.standby:
+                member.start()
+            wait_for("standby's decision", lambda: set(self.metric("martlet_standby_phase")) == {STOPPED}
+                     or any(self.metric("martlet_standby_gap_timestamp_seconds")), 120)
+            status = self.standby_status()
+            require(status["standby"]["phase"] == "stopped" and not status["standby"]["gap"],
+                    f"the standby follows an etcd that was restored with a bump of {bump}")
+            require(self.digest(42379, revision)[1] == digest, "the stopped standby has lost its keys")
+            reason = next(each["evidence"][0] for each in status["findings"] if each["id"] == "standby-stopped")
+            say(f"a restore with a bump of {bump} stopped the standby: {reason}")
+        self.remove_standby()
+
     def switch(self) -> None:
-        self.load(30)
+        self.need_standby()
+        with self.channel(12379) as channel:
+            request = rpc.range_request(f"/registry/masterleases/{API_ADDRESS}".encode())
+            wait_for("API server's entry", lambda: rpc.decode(channel.unary_unary(rpc.RANGE)(request)).get(2), 30)
+        self.load(60)  # the promotion waits up to 15 s for that entry to expire
         self.martlet("promote", "--dry-run")
         time.sleep(5)
         self.player.records.clear()
         firewall("tcp dport { 12379, 22379, 32379 } reject with tcp reset")
         start = time.monotonic()
         time.sleep(0.1)  # for the writes in flight
-        revision = int(self.martlet("promote").split()[3].rstrip(","))
+        revision = int(re.findall(r"Promoted at revision (\d+)", self.martlet("promote"))[0])
         seconds = time.monotonic() - start
         for n in MEMBERS:
             sh("nft", f"add rule ip bench route tcp dport {n}2379 redirect to :{n + 3}2379")
-        self.player.drain()
+        # Later, the API server compacts that revision.
         require(self.digest(12389, revision)[1] == self.digest(42379, revision)[1], "the switch changed keys")
+        self.player.drain()
         require(not leader(self.standby).metrics()["martlet_standby_former_source_written"], "etcd has later writes")
         require(self.digest(42379)[0] > revision + 100, "the API server does not write to Martlet")
         records = self.player.records
@@ -209,12 +388,19 @@ def main() -> None:
         parser.add_argument(f"--{name}", type=Path, required=True, help=text)
     parser.add_argument("--seconds", type=int, default=45, help="length of each measurement (45)")
     parser.add_argument("--rounds", type=int, default=3, help="pairs of CPU measurements, at least 1 (3)")
-    parser.set_defaults(stacked=False, nodes=120, resident=500, pod_rate=1, seed=1, compaction=45, event_ttl=60)
+    parser.add_argument("--compaction", type=int, default=45, help="seconds between compactions (45)")
+    parser.add_argument("--only", type=selection(STEPS), default=STEPS, help="comma-separated steps (all)")
+    parser.add_argument("--etcdutl", type=Path, help="for the step restore (beside --store: etcdutl-3.5 for etcd-3.5)")
+    parser.set_defaults(stacked=False, nodes=120, resident=500, pod_rate=1, seed=1, event_ttl=60)
     args = parser.parse_args()
+    args.etcdutl = args.etcdutl or args.store.with_name(args.store.name.replace("etcd", "etcdutl", 1))
+    if "restore" in args.only and not shutil.which(args.etcdutl):
+        parser.error(f"the step restore needs {args.etcdutl}, or another --etcdutl")
     if not os.environ.get("KUBELOAD_INSIDE"):
         os.execvpe("unshare", ["unshare", "--net", sys.executable, *sys.argv], os.environ | {"KUBELOAD_INSIDE": "1"})
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     sh("ip", "link", "set", "lo", "up")
+    sh("ip", "address", "add", API_ADDRESS, "dev", "lo")
     Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("33000 42000")
     sh("nft", "add table ip bench; add chain ip bench out { type filter hook output priority 0; }; "
               "add chain ip bench route { type nat hook output priority -100; }")
@@ -223,8 +409,11 @@ def main() -> None:
     say(f"{sh(args.store, '--version').splitlines()[0]}; after a failure, the logs stay in {args.out}")
     with ExitStack() as stack:
         bench = Bench(args, stack)
-        for part in (bench.measure_cost, bench.measure_lag, bench.check_faults, bench.check_undo, bench.switch):
-            part()
+        actions = (bench.measure_cost, bench.measure_lag, bench.check_faults, bench.check_undo, bench.check_resync,
+                   bench.check_restore, bench.switch)
+        for step, action in zip(STEPS, actions, strict=True):
+            if step in args.only:
+                action()
     shutil.rmtree(args.out)
 
 
