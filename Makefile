@@ -130,7 +130,8 @@ help:
 	@echo '  make bench-kubernetes compare bytes, CPU and memory with etcd on Kubernetes-sized objects (needs root);'
 	@echo '                       KUBE_BIN=DIR adds a real API server; KUBE_BENCH=--help lists the options'
 	@echo '  make bench-archive   measure the cost of continuous backup, and the speed of restore and undo'
-	@echo '  make bench-standby   follow and replace an etcd under a real API server (KUBE_BIN=DIR; needs root)'
+	@echo '  make bench-standby   measure what a standby costs the clients of its etcd; follow and replace an etcd under'
+	@echo '                       a real API server (KUBE_BIN=DIR; needs root)'
 	@echo '  make bench-quota     measure the cost of quotas by prefix (needs valgrind; OLD=BINARY adds an older release)'
 	@echo '  make failover        compare failover time with etcd, with three members and TLS'
 	@echo '  make steady          check that an hour of steady load on three members causes no election'
@@ -376,6 +377,8 @@ bench-archive: build
 
 bench-standby: build
 	Tests/Conformance/tools.sh --etcd
+	$(PYTHON) Benchmarks/standby_impact.py --martlet $(MARTLET) \
+	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' $(IMPACT)
 	$(PYTHON) Benchmarks/standby.py --martlet $(MARTLET) --kube-bin '$(KUBE_BIN)' \
 	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' $(BENCH)
 
