@@ -57,6 +57,20 @@ restore:
   # More flags of the command, such as --timeline=ID.
   flags: []
 
+# Makes a new release a read-only standby of an etcd or Martlet cluster, its source. The pods are ready once they have
+# copied it. Remove these values after `martlet promote`.
+standby:
+  # The source's client URLs, such as ["https://10.0.0.1:2379", "https://10.0.0.2:2379"].
+  endpoints: []
+  # Also use the client URLs in the source's member list. The pods must be able to reach them.
+  discoverMembers: false
+  # The Secret with the source's CA in ca.crt. If empty, the image's public CAs are trusted.
+  caSecret: ""
+  # The Secret with a client certificate for the source in tls.crt and tls.key. It may be the same Secret.
+  certSecret: ""
+  # The Secret with `username` and `password` of a user of the source with the role root.
+  userSecret: ""
+
 resources:
   requests: {cpu: 500m, memory: 1Gi}
 

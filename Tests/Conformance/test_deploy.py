@@ -29,7 +29,9 @@ pytestmark = pytest.mark.martlet
 RELEASES = "1.25", "1.37"
 IMAGE = "image=REGISTRY/martlet:VERSION"
 EVERYTHING = (IMAGE, "members=5", "storage.class=fast", "storage.size=40Gi", "apart=false",
-              "resources.limits.memory=4Gi", "settings.ETCD_QUOTA_BACKEND_BYTES=17179869184")
+              "resources.limits.memory=4Gi", "settings.ETCD_QUOTA_BACKEND_BYTES=17179869184",
+              "standby.endpoints={https://a:2379}", "standby.discoverMembers=true", "standby.caSecret=ca",
+              "standby.certSecret=client", "standby.userSecret=login")
 
 
 def test_the_plain_manifest_is_what_the_chart_makes():
@@ -86,7 +88,8 @@ def test_the_chart_says_what_is_wrong_with_a_setting(setting: str, said: str):
 def test_settings_of_the_manifests_are_settings_of_the_server():
     help_text = subprocess.run([binary(), "--help"], capture_output=True, text=True, check=True).stdout
     flags = set(re.findall(r"^  --(\S+)", help_text, re.M))
-    texts = rendered(*EVERYTHING), (DEPLOY / "chart/values.yaml").read_text()
+    files = DEPLOY / "chart/values.yaml", KUBERNETES / "standby.yaml"
+    texts = rendered(*EVERYTHING), *(file.read_text() for file in files)
     used = {name.lower().replace("_", "-") for text in texts for name in re.findall(r"\bETCD_([A-Z_]+)", text)}
     used |= set(re.findall(r"- --([a-z-]+)=", (KUBERNETES / "etcd.yaml").read_text()))
     assert len(used) >= 20 and used - flags == set()

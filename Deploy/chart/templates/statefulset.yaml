@@ -1,6 +1,8 @@
 {{- /* `kubectl scale` decides how many members there are, and upgrades and rollbacks keep that. */ -}}
 {{- $state := include "state" . | fromJson }}
 {{- $backup := .Values.backup | default dict }}
+{{- $standby := .Values.standby | default dict }}
+{{- include "standbyChecks" . }}
 {{- $settings := .Values.settings | default dict | deepCopy }}
 {{- with $backup.s3 }}
 {{- $_ := set $settings "ETCD_MARTLET_BACKUP_S3" . }}
@@ -73,6 +75,9 @@ spec:
             - {name: ETCDCTL_CACERT, value: /tls/ca.crt}
             - {name: ETCDCTL_CERT, value: /tls/tls.crt}
             - {name: ETCDCTL_KEY, value: /tls/tls.key}
+            {{- if $standby.endpoints }}
+            {{- include "standbyVariables" $standby | nindent 12 }}
+            {{- end }}
             {{- range $name, $value := $settings }}
             - {name: {{ $name }}, value: {{ include "text" $value | quote }}}
             {{- end }}
@@ -103,11 +108,29 @@ spec:
             - {name: tls, mountPath: /tls, readOnly: true}
             # For the plans of `martlet undo`, and for replaying an archive.
             - {name: scratch, mountPath: /var/tmp}
+            {{- if $standby.caSecret }}
+            - {name: source-ca, mountPath: /source-ca, readOnly: true}
+            {{- end }}
+            {{- if $standby.certSecret }}
+            - {name: source-cert, mountPath: /source-cert, readOnly: true}
+            {{- end }}
       volumes:
         - name: tls
           secret: {secretName: {{ include "secret" . }}, defaultMode: 0440}
         - name: scratch
           emptyDir: {}
+        {{- with $standby.caSecret }}
+        # Only the named keys are mounted, because the Secret may also have the CA's private key.
+        - name: source-ca
+          secret: {secretName: {{ quote . }}, defaultMode: 0440, items: [{key: ca.crt, path: ca.crt}]}
+        {{- end }}
+        {{- with $standby.certSecret }}
+        - name: source-cert
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 0440
+            items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
