@@ -1,4 +1,4 @@
-"""procedures.py: runs the procedures of Documentation/operate/Kubernetes.md on the node.
+"""procedures.py: runs the procedures of Documentation/operate/Kubernetes.md and StandbyOnKubernetes.md on the node.
 
     procedures.py [GROUP...]        default: all groups
 
@@ -13,11 +13,13 @@ from chart import Chart, Restores
 from control_plane import ControlPlane
 from group import Group, TooSlow
 from plain import Plain
+from standby import Standby
 from timing import Timing
 
 # The last one replaces the store that the others depend on.
 GROUPS: dict[str, type[Group]] = {
-    "chart": Chart, "restores": Restores, "plain": Plain, "timing": Timing, "control-plane": ControlPlane,
+    "chart": Chart, "restores": Restores, "plain": Plain, "timing": Timing, "standby": Standby,
+    "control-plane": ControlPlane,
 }
 
 
