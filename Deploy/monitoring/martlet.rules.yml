@@ -151,7 +151,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the standby has copied its source again, and its history has a gap"
-          advice: Run "martlet status". If the source was restored meanwhile, the standby's backups have the lost data.
+          advice: Run "martlet status". Remove the earlier backups unless the source was restored meanwhile.
       - alert: MartletDemoted
         expr: martlet_standby_phase == 5
         for: 2m

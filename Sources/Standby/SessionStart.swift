@@ -10,6 +10,9 @@ internal import Offline
 
 /// One attempt to start a session.
 struct SessionStart {
+    /// The assumed size of a revision, which the source reads for a watch even if the attempt then fails.
+    private static let revisionBytes = 4096
+
     let store: StandbyStore
     let comparison: Comparison
 
@@ -18,7 +21,11 @@ struct SessionStart {
     {
         store.progress.sourceRevision = header.revision
         let (record, replaces) = (store.record, store.task?.request.action == .replace)
-        guard record.phase != .copying else { return try copy(from: source.endpoint) }
+        guard record.phase != .copying else {
+            return try copy(
+                from: source.endpoint,
+                backup: store.isResynchronizing && !replaces ? record.gapBackup : nil)
+        }
         guard record.phase != .following || header.clusterID == record.sourceClusterID else {
             throw .diverged(
                 "the source is now cluster \(header.clusterID.idText) instead of \(record.sourceClusterID.idText): it "
@@ -40,6 +47,7 @@ struct SessionStart {
         try store.requireRevision(in: header)
         let backlog = header.revision - store.revision
         let replays = backlog > (store.needsSnapshot ? 0 : store.options.backlogRevisionsMax)
+        if !replays { store.cost.bytes += Int(backlog) * Self.revisionBytes }
         let events = try watch(
             source, after: replays ? header.revision : store.revision, at: header)
         try store.proveHistory(of: source, at: header, comparison)

@@ -182,9 +182,12 @@ package final class SourceFollower {
         }
         let reason = "\(endpoints.current): \(failure)"
         endpoints.advance()
+        // A demoted site expects to be refused until the other one is promoted, and has to follow soon after.
+        let isDemoted = store.record.phase == .demoted
+        if isDemoted { store.cost.logins = 0 }
         backoff.failed(
             at: now, cost: store.cost, endpointCount: endpoints.count,
-            pauseMax: store.record.phase == .demoted ? 1000 : 5000)
+            pauseMax: isDemoted ? 1000 : 5000)
         store.cost = SourceCost()
         if case .blocked = failure {
             backoff.nextAttempt = max(

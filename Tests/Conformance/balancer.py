@@ -6,6 +6,7 @@ import select
 import socket
 import socketserver
 import threading
+import time
 from contextlib import suppress
 
 from server import HOST
@@ -23,12 +24,15 @@ class Relay(socketserver.BaseRequestHandler):
                     if not (data := ready.recv(65536)):
                         return
                     other[ready].sendall(data)
+                    if self.server.bytes_per_second:
+                        time.sleep(len(data) / self.server.bytes_per_second)
 
 
 class Balancer(socketserver.ThreadingTCPServer):
     daemon_threads = True
 
-    def __init__(self, backend):
+    def __init__(self, backend, bytes_per_second=0):
+        self.bytes_per_second = bytes_per_second
         super().__init__((HOST, 0), Relay)
         self.backend, self.endpoint = backend, f"{HOST}:{self.server_address[1]}"
         threading.Thread(target=self.serve_forever, daemon=True).start()

@@ -282,7 +282,7 @@ def test_a_switch_to_a_standby_is_no_failover(tmp_path) -> None:
         standby = stack.enter_context(Cluster(3, certificates=files, flags=(
             *flags, "--martlet-anonymous-status", f"--martlet-standby-of={source.endpoints}",
             *(f"--martlet-standby-{each}" for each in login))))
-        promote = ("promote", "--renewal-interval=2s", f"--endpoints={standby.endpoints}",
+        promote = ("promote", "--renewal-interval=2s", "--quiet-period=1s", f"--endpoints={standby.endpoints}",
                    *(f"--{each}" for each in login))
         postgres = guarded.postgres
         primary, held = postgres.wait_healthy(), guarded.leader_key()

@@ -239,7 +239,8 @@ def test_a_standby_counts_its_source_and_refuses_only_after_its_promotion():
                 expected = expected_usage(theirs, compacted)
                 reach(theirs.revision())
                 assert usage(standby) == expected
-                wait_until(lambda: martlet("promote", at, status=None).returncode == 0, "the promotion")
+                wait_until(lambda: martlet("promote", "--quiet-period=1s", at, status=None).returncode == 0,
+                           "the promotion")
                 assert usage(standby) == expected
                 with no_space():
                     ours.put(b"/r/a/new")

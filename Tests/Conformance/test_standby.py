@@ -27,6 +27,7 @@ from status import finding, status
 pytestmark = pytest.mark.martlet
 SOURCES = ["3.4", "3.5", pytest.param("", id="martlet")]
 FAST = "--martlet-standby-compare-interval=1s"
+QUIET = "--quiet-period=1s"
 
 
 def at(server):
@@ -161,7 +162,7 @@ def test_users_and_passwords_follow(release, stack, follow):
     assert "user name is empty" in error_of(lambda: local(ours))
     guarded.auth.change_password("app", "new")
     refused("promote", at(standby), saying="--user")
-    martlet("promote", at(standby), f"--user=root:{ROOT_PASSWORD}")
+    martlet("promote", QUIET, at(standby), f"--user=root:{ROOT_PASSWORD}")
     assert "authentication failed" in error_of(lambda: Auth(ours).authenticate("app", "old"))
     guarded.user("app", "new", standby.endpoint).put(b"/app")
     assert ROOT_PASSWORD not in standby.log()
@@ -257,7 +258,7 @@ def test_a_recovery_keeps_a_promotion_that_is_the_last_entry(stack):
     site = stack.enter_context(Cluster(3, flags=(f"--martlet-standby-of={source.url}",)))
     wait_following(survivor := site.members[site.follower()])
     assert status(at(source))["members"][0]["last_backup"] is None
-    martlet("promote", at(survivor))
+    martlet("promote", QUIET, at(survivor))
     time.sleep(1)  # until the follower has persisted the entry
     for member in site.members:
         member.kill()
@@ -285,7 +286,7 @@ def test_a_corrupt_source_is_refused_and_a_mixed_deletion_is_a_write(stack, foll
     theirs.alarm("ACTIVATE", 1, "CORRUPT")
     refused("promote", "--dry-run", at(standby), saying="CORRUPT")
     theirs.alarm("DEACTIVATE", 1, "CORRUPT")
-    martlet("promote", "--renewal-interval=1s", at(standby))
+    martlet("promote", "--renewal-interval=1s", QUIET, at(standby))
     theirs.delete(b"/", b"0")
     theirs.revoke(lease)
     finding("former-source-written", at(standby))
@@ -350,10 +351,10 @@ def test_a_planned_switch_waits_for_the_clients(stack, follow):
         refused("promote", "--quiet-period=30s", at(standby), saying="just written")
     lease = theirs.grant(600).ID
     revision = theirs.put(b"/lock", lease=lease).header.revision
-    refused("promote", at(standby), saying="exceeds --wait")
+    refused("promote", QUIET, at(standby), saying="exceeds --wait")
     with theirs.keepalive() as stream, repeating(lambda: stream.ping(lease)):
-        refused("promote", "--renewal-interval=3s", at(standby), saying="renewing")
-    assert f"revision {revision}," in martlet("promote", "--renewal-interval=1s", at(standby)).stdout
+        refused("promote", "--renewal-interval=3s", QUIET, at(standby), saying="renewing")
+    assert f"revision {revision}," in martlet("promote", "--renewal-interval=1s", QUIET, at(standby)).stdout
     assert "already" in martlet("promote", "--force", "--yes", at(standby)).stdout
     assert ours.put(b"/k").header.revision == revision + 1
     assert len(events(ours, revision, revision + 1)) == 2
@@ -372,7 +373,7 @@ def test_deletions_of_leased_keys_and_compacted_puts_count_as_writes(stack, foll
     standby, _ = follow(source)
     with repeating(lambda: theirs.delete(keys.pop())):
         refused("promote", "--quiet-period=30s", "--renewal-interval=1s", at(standby), saying="just written")
-    martlet("promote", "--renewal-interval=1s", at(standby))
+    martlet("promote", "--renewal-interval=1s", QUIET, at(standby))
     standby.stop()
     theirs.put(b"/stray")
     theirs.compact(theirs.put(b"/stray").header.revision)

@@ -245,6 +245,41 @@ def test_replace_works_one_revision_ahead_and_ends_the_watches(has_other_history
     assert events(ours, revision, revision) == events(theirs, revision, revision)
 
 
+def test_an_interrupted_resynchronization_refuses_a_restored_source(stack, tmp_path):
+    source, theirs = stack.enter_context(serving(etcd="3.5", flags=NO_FSYNC))
+    for part in range(500):
+        theirs.txn(success=[op_put(b"/%d.%d" % (part, n), b"v" * 100) for n in range(100)])
+    etcdctl(source, "snapshot", "save", str(tmp_path / "old.db"))
+    # A small memory limit makes the import take many commands.
+    standby, _ = follow(stack, source.url, *archiving(tmp_path / "backups"), f"--martlet-memory-limit={64 << 20}")
+    standby.stop()
+    theirs.put(b"/k")
+    theirs.compact(theirs.put(b"/k").header.revision)
+    standby.start(wait=False)
+    wait_until(lambda: "replacing the standby's data" in standby.log(), "the start of the import")
+    standby.kill()
+    source.stop()
+    shutil.rmtree(source.data_dir)
+    etcdutl("snapshot", "restore", tmp_path / "old.db", *restore_flags(source), "--bump-revision=1000",
+            "--mark-compacted")
+    theirs, ours = restart(stack, source), restart(stack, standby)
+    finding("standby-lag", at(standby), saying="resync --replace")
+    martlet("resync", "--replace", "--yes", at(standby))
+    assert local(ours) == contents(theirs)
+
+
+def test_a_download_gives_way_to_a_defragmentation(stack):
+    source, theirs = stack.enter_context(serving(etcd="3.5", flags=NO_FSYNC))
+    for number in range(60):
+        theirs.put(b"/%d" % number, b"v" * 1_000_000)
+    link = stack.enter_context(Balancer(source.port, bytes_per_second=2_000_000))
+    standby, _ = stack.enter_context(serving(flags=(f"--martlet-standby-of={link.endpoint}",)))
+    wait_until(lambda: calls(source, "Snapshot"), "a download")
+    time.sleep(0.5)
+    theirs.defragment()
+    assert "blocks a defragmentation" in standby.log()
+
+
 def test_a_split_brain_is_reported_until_the_old_site_follows(stack):
     old, theirs = stack.enter_context(serving())
     new, _ = follow(stack, old.url)
@@ -261,15 +296,15 @@ def test_a_split_brain_is_reported_until_the_old_site_follows(stack):
     assert metric(new, "martlet_standby_former_source_written") == 0
 
 
-@pytest.mark.timed
 def test_a_promotion_outlasts_the_pauses_of_a_client(stack):
     source, theirs = stack.enter_context(serving(etcd="3.5"))
     standby, _ = follow(stack, source.url)
-    for _ in range(2):
+    assert "no write for 15 s" in martlet("promote", "--dry-run", at(standby)).stdout
+    for _ in range(7):
         theirs.put(b"/leader")
-        time.sleep(2.5)
+        time.sleep(2.4)
     theirs.put(b"/leader")
-    assert re.search(r"no write for [57] s", martlet("promote", "--dry-run", at(standby)).stdout)
+    assert re.search(r"no write for ([579]|11) s", martlet("promote", "--dry-run", at(standby)).stdout)
     with repeating(lambda: (time.sleep(2.4), theirs.put(b"/leader"))):
         refused("promote", at(standby), saying="just written")
     martlet("promote", "--quiet-period=100ms", at(standby))
@@ -278,6 +313,8 @@ def test_a_promotion_outlasts_the_pauses_of_a_client(stack):
 def test_a_promotion_waits_for_an_api_server(stack):
     source, theirs = stack.enter_context(serving(etcd="3.5"))
     standby, _ = follow(stack, source.url)
+    with repeating(lambda: theirs.put(b"/busy")):  # a history without pauses
+        time.sleep(17)
     with Client(source.endpoint) as api_server:
         def renew():
             api_server.put(b"/registry/masterleases/10.0.0.1", b"k8s\0", lease=api_server.grant(15).ID)

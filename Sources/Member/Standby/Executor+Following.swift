@@ -55,7 +55,8 @@ extension Executor {
             try jump(to: revision)
             if compacted > 0 { try restartCompaction() }
             standby.enter(.following)
-            (standby.sourceClusterID, standby.sourceTerm, standby.memberURLs) = (clusterID, 0, [])
+            if standby.sourceClusterID != clusterID { standby.memberURLs = [] }
+            (standby.sourceClusterID, standby.sourceTerm) = (clusterID, 0)
         case .leases(let rows, let removed):
             for row in rows { try store(row) }
             for id in removed { try removeIfUnused(lease: id) }

@@ -76,7 +76,8 @@ extension Executor {
             standby.volunteer = request.member
         case (.prepare, .following), (.check, .following), (.resume, .following),
             (.resume, .stopped),
-            (.resume, .demoted), (.replace, .following), (.replace, .stopped), (.replace, .demoted):
+            (.resume, .demoted), (.replace, .following), (.replace, .stopped), (.replace, .demoted),
+            (.replace, .copying) where !standby.gapBackup.isEmpty:
             let number = standby.task.number + 1
             standby.task = .with {
                 ($0.number, $0.term, $0.request) = (number, batch.term.rawValue, request)

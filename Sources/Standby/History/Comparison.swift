@@ -24,8 +24,9 @@ final class Comparison {
     /// The first key of the next page; nil between comparisons.
     private var cursor: Bytes?
     private var nextPage = Tick(milliseconds: 0)
-    /// The time that the pages so far have taken, with their pauses.
+    /// The time that the pages so far have taken.
     private var milliseconds: UInt64 = 0
+    private var taskNumber: UInt64 = 0
 
     init(_ store: StandbyStore) {
         self.store = store
@@ -46,6 +47,11 @@ final class Comparison {
 
     func restart() { (cursor, milliseconds) = ([0], 0) }
 
+    /// Restarts once for an operator's task, which a reconnection does not begin again.
+    func restart(for task: StandbyTask) {
+        if exchange(&taskNumber, with: task.number) != task.number { restart() }
+    }
+
     func startIfDue() {
         guard !isRunning, schedule.isDue(at: store.host.now),
             age >= store.options.settings.compareInterval.components.seconds
@@ -64,7 +70,7 @@ final class Comparison {
         let pause = max(Self.pauseMillisecondsMin, duration)
         nextPage = end.advanced(milliseconds: pause)
         guard isCompared else { return false }
-        (cursor, milliseconds) = (page.end, milliseconds + duration + pause)
+        (cursor, milliseconds) = (page.end, milliseconds + duration)
         guard cursor == nil else { return true }
         schedule.ran(for: milliseconds, until: end)
         try store.apply(.compared(second: store.host.second))

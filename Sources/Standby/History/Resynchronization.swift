@@ -9,16 +9,25 @@ internal import Offline
 internal import Storage
 
 extension StandbyStore {
-    private static let backupWaitMilliseconds: UInt64 = 10_000
+    private static let backupWaitMilliseconds: UInt64 = 300_000
     /// A plausible jump is a base and a rate of writes, up to a tenth of the bump that etcd advises for a restore.
     private static let jump: (base: Int64, perSecond: Int64, max: Int64) = (
         100_000, 10_000, 100_000_000
     )
 
+    /// Whether an automatic copy has discarded the earlier data, and has not finished.
+    var isResynchronizing: Bool { record.phase == .copying && !record.gapBackup.isEmpty }
+
+    /// The last revision of the data that is being replaced.
+    private var position: Int64 { isResynchronizing ? record.gapStart : revision }
+
     private func unprovable(_ reason: String) -> StandbyFailure {
-        .diverged(
-            "the source has compacted revision \(revision), which is the standby's last, and \(reason)"
-        )
+        let text =
+            "the source has compacted revision \(position), which is the standby's last, and \(reason)"
+        guard isResynchronizing else { return .diverged(text) }
+        return .blocked(
+            "\(text). The standby's earlier data is in \(record.gapBackup). If the source is right, run "
+                + "\"martlet resync --replace\"")
     }
 
     /// Makes the checks that need no snapshot.
@@ -27,8 +36,11 @@ extension StandbyStore {
             throw unprovable("it is another cluster than the standby has followed")
         }
         let seconds = max(0, host.second - max(record.comparedSecond, record.usersSecond))
-        let jumpMax = min(Self.jump.base + Self.jump.perSecond * seconds, Self.jump.max)
-        guard header.revision - revision <= jumpMax else {
+        // The interrupted copy has overwritten those times.
+        let jumpMax =
+            isResynchronizing
+            ? Self.jump.max : min(Self.jump.base + Self.jump.perSecond * seconds, Self.jump.max)
+        guard header.revision - position <= jumpMax else {
             throw unprovable("has jumped to revision \(header.revision): it was restored")
         }
         guard header.raftTerm >= record.sourceTerm else {
@@ -41,19 +53,24 @@ extension StandbyStore {
         #if SIMULATION
             if StandbyBug.replacedWithoutBackup.isPlanted { return "" }
         #endif
-        let deadline = host.now.advanced(milliseconds: Self.backupWaitMilliseconds)
+        let (deadline, number) = (
+            host.now.advanced(milliseconds: Self.backupWaitMilliseconds), task?.number
+        )
+        let reason =
+            "the source has compacted revision \(revision), and the standby's backup of it is not complete"
         repeat {
             switch host.backUp(revision: revision) {
             case .done(let name): return name
-            case .pending: try pause(milliseconds: 100)
+            case .pending:
+                if progress.failure != reason { progress.failure = reason }
+                try pause(milliseconds: 100)
             case .notConfigured:
                 throw unprovable(
                     "the standby resynchronizes automatically only if it makes backups")
             }
-        } while host.now < deadline
-        throw .failed(
-            "the source has compacted revision \(revision); the standby resynchronizes once that is backed up"
-        )
+        } while host.now < deadline && task?.number == number
+            && (task == nil || task?.request.action == .resume)
+        throw .failed(reason)
     }
 
     /// Checks that each key that the source created up to the standby's revision is one that the standby knows.
@@ -64,6 +81,8 @@ extension StandbyStore {
         // By the hashes of their keys. An unfinished compaction leaves older rows, which a later row then excuses.
         var misfits: [Int: Int64] = [:]
         try forEachChange(in: snapshot) { (change) throws(StandbyFailure) in
+            // The keys to compare with are gone, but a bump shows only once all changes were read.
+            guard !isResynchronizing else { return }
             let main = change.record.revision.main
             guard change.record.isLive else {
                 if main <= revision { misfits[change.key.hashValue] = nil }
@@ -75,7 +94,7 @@ extension StandbyStore {
             if main <= revision { misfits[change.key.hashValue] = isFitting ? nil : main }
         }
         if let main = misfits.values.min() { throw misfit(at: main) }
-        guard snapshot.bumpedRevision <= revision else {
+        guard snapshot.bumpedRevision <= position else {
             throw unprovable("it was restored with a bump to revision \(snapshot.bumpedRevision)")
         }
         guard try spooling(snapshot.users).revision >= record.authRevision else {

@@ -3,6 +3,7 @@
 
 internal import Etcd
 internal import Member
+internal import Storage
 
 extension FollowSession {
     /// A comparison this recent proves equality together with the events after it, each of which was checked.
@@ -27,7 +28,7 @@ extension FollowSession {
                 "the source has a CORRUPT alarm, so the standby may have copied a corrupt member")
         }
         task.warnings = limitWarnings(status)
-        comparison.restart()
+        comparison.restart(for: task)
         if task.request.action == .prepare { return try prepare(task, isFenced: phase == .demoted) }
         guard phase == .demoted else {
             let quietRevision = task.request.quietRevision
@@ -69,7 +70,7 @@ extension FollowSession {
             #if SIMULATION
                 if StandbyBug.writesIgnored.isPlanted { return nil }
             #endif
-            return try source.write(after: checked, through: header, for: store).map {
+            return try write(after: checked, through: header).map {
                 task.refused(
                     "a client has just written revision \($0) to the source: cut all clients off first"
                 )
@@ -93,6 +94,19 @@ extension FollowSession {
             if let refusal = try refusal(through: header) { return refusal }
         } while now < deadline
         return task.refused("leases keep expiring or being revoked on the source: try again later")
+    }
+
+    /// A revision that a client wrote; only the source can tell a deletion from the expiry of a lease.
+    private func write(after start: Int64, through header: ResponseHeader) throws(StandbyFailure)
+        -> Int64?
+    {
+        let changes = try store.read { (keys, _) throws(StorageError) in
+            try keys.lastChanges(count: 100)
+        }
+        if let put = changes.first(where: \.record.isLive)?.record.revision.main, put > start {
+            return put
+        }
+        return try source.write(after: start, through: header, for: store)
     }
 
     /// Compares without pauses, now that the source has no clients; gives up soon if the last comparison is recent.

@@ -30,12 +30,14 @@ struct QuietPeriod {
         )
         (milliseconds, end) = (limit, now.advanced(milliseconds: limit))
         guard request.derivesQuietPeriod else { return }
-        // Times are whole seconds, so a pause may have been a second longer.
-        var pause = try Self.longestPause(in: session.store)
+        var (pause, observed) = try Self.pauses(in: session.store)
         #if SIMULATION
-            if StandbyBug.pausesIgnored.isPlanted { pause = 0 }
+            if StandbyBug.pausesIgnored.isPlanted { (pause, observed) = (0, Self.historySeconds) }
         #endif
-        milliseconds = min(1000 * UInt64(2 * pause + 1), limit)
+        // Times are whole seconds, so a pause may have been a second longer. A shorter history can hide any pause.
+        if UInt64(observed) * 1000 >= limit {
+            milliseconds = min(1000 * UInt64(2 * pause + 1), limit)
+        }
         if UInt64(pause) * 1000 >= limit { uncoveredPause = pause }
         let entries = try Self.apiServerLeases(in: session)
         let remaining = min(1000 * UInt64(clamping: entries.map(\.remaining).max() ?? 0), limit)
@@ -45,23 +47,25 @@ struct QuietPeriod {
         if !entries.isEmpty { milliseconds = limit }
     }
 
-    /// The longest time between two consecutive revisions whose times are known, in seconds.
-    private static func longestPause(in store: StandbyStore) throws(StandbyFailure) -> Int64 {
+    /// The longest and the total time between consecutive revisions whose times are known, in seconds.
+    private static func pauses(in store: StandbyStore) throws(StandbyFailure) -> (
+        longest: Int64, total: Int64
+    ) {
         try store.read { (keys, _) throws(StorageError) in
             let times = try RevisionTimes(connection: keys.connection)
-            guard var later = try times.span(atOrBefore: .max) else { return 0 }
+            guard var later = try times.span(atOrBefore: .max) else { return (0, 0) }
             let start = later.second - historySeconds
-            var longest: Int64 = 0
+            var (longest, total): (Int64, Int64) = (0, 0)
             // The first revision has the time of the standby's bootstrap.
             while later.second > start, let earlier = try times.span(atOrBefore: later.first - 1),
                 earlier.last > 1
             {
-                if earlier.last + 1 == later.first {
-                    longest = max(longest, later.second - earlier.second)
-                }
+                let pause =
+                    earlier.last + 1 == later.first ? max(0, later.second - earlier.second) : 0
+                (longest, total) = (max(longest, pause), total + pause)
                 later = earlier
             }
-            return longest
+            return (longest, total)
         }
     }
 

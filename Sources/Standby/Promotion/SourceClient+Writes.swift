@@ -4,19 +4,18 @@
 internal import Calls
 internal import Etcd
 internal import Member
+internal import Services
 internal import Storage
 
 extension SourceClient {
     private static let eventMilliseconds: UInt64 = 20_000
+    private static let keysPerScan = 500
 
     /// Returns a revision after `start` that a client wrote; nil if only leases ended up to `header`'s revision.
     func write(after start: Int64, through header: ResponseHeader, for store: StandbyStore)
         throws(StandbyFailure) -> Int64?
     {
         guard start < header.revision else { return nil }
-        guard header.revision - start <= EventStream.backlogRevisionsMax else {
-            return try survivingWrite(after: start)
-        }
         let events = try EventStream(after: start, of: header.clusterID, from: self, for: store)
         do throws(StandbyFailure) {
             for revision in start + 1...header.revision {
@@ -36,20 +35,35 @@ extension SourceClient {
             }
             return nil
         } catch  where events.compactRevision > 0 || error == .tooLarge {
-            return try survivingWrite(after: start)
+            return try survivingWrite(after: start, for: store)
         }
     }
 
     /// Of the writes that a watch cannot supply, only the keys that still exist can be found.
-    private func survivingWrite(after start: Int64) throws(StandbyFailure) -> Int64? {
-        let request = RangeRequest.with {
-            ($0.key, $0.rangeEnd, $0.minModRevision, $0.keysOnly, $0.limit) = (
-                [0], [0], start + 1, true, 1
-            )
+    ///
+    /// etcd loads all values of a range that is filtered by revision, so the standby's own keys divide it into pages.
+    private func survivingWrite(after start: Int64, for store: StandbyStore) throws(StandbyFailure)
+        -> Int64?
+    {
+        var next: Bytes? = [0]
+        while let key = next {
+            next = try store.read { (keys, _) throws(StorageError) -> Bytes? in
+                let cursor = try RangeCursor.make(
+                    reader: keys, bounds: KeyBounds(start: key, end: .unbounded), at: nil,
+                    values: .none)
+                defer { cursor.close() }
+                for _ in 0...Self.keysPerScan where try !cursor.next() { return nil }
+                return Bytes(Array(cursor.key))
+            }
+            let request = RangeRequest.with {
+                ($0.key, $0.rangeEnd, $0.minModRevision, $0.keysOnly, $0.limit) = (
+                    key, next ?? [0], start + 1, true, 1
+                )
+            }
+            if let found = try range(request).kvs.first { return found.modRevision }
+            try store.pause(milliseconds: 10)
         }
-        let found: ReceivedRangeResponse = try call(
-            .range, request.encoded(), milliseconds: Self.scanMilliseconds)
-        return found.kvs.first?.modRevision
+        return nil
     }
 
     /// Whether deleted keys shared a lease that has ended; true if a compaction has removed the evidence.

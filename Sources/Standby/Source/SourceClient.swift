@@ -21,6 +21,7 @@ final class SourceClient {
     private static let windowBytes: (calls: Int32, watch: Int32) = (1 << 20, 8 << 20)
     /// A wait is interrupted this often to read the watch.
     private static let sliceMilliseconds: UInt64 = 50
+    private static let watchdogMilliseconds: (interval: UInt64, timeout: UInt64) = (500, 2000)
     private static let leasesPerPipeline = 100
 
     let endpoint: EndpointURL
@@ -32,6 +33,12 @@ final class SourceClient {
         (self.endpoint, self.store) = (endpoint, store)
         connection = try store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
         try logIn()
+    }
+
+    /// Another connection with the same login.
+    private init(beside other: SourceClient) throws(StandbyFailure) {
+        (endpoint, store, token) = (other.endpoint, other.store, other.token)
+        connection = try store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
     }
 
     private var host: any StandbyHost { store.host }
@@ -193,6 +200,7 @@ final class SourceClient {
         // Martlet measures its database before it sends the first part.
         var timeout = Self.scanMilliseconds
         var (due, unpaced) = (host.now, UInt64(0))
+        var watchdog: (client: SourceClient?, last: Tick) = (nil, host.now)
         while let message = try next(within: timeout) {
             let part: SnapshotPart = try Self.decode(message)
             try spooling { () throws(CommandError) in try spool.add(part) }
@@ -202,6 +210,12 @@ final class SourceClient {
             guard host.now < deadline else {
                 throw .failed("the snapshot arrives at less than 1 MB/s")
             }
+            if host.now.since(watchdog.last) >= Self.watchdogMilliseconds.interval {
+                let client =
+                    if let known = watchdog.client { known } else { try SourceClient(beside: self) }
+                try client.requireReads()
+                watchdog = (client, host.now)
+            }
             unpaced += UInt64(part.blob.count)
             guard unpaced >= 4 * Self.snapshotBytesPerMillisecondMax else { continue }
             due = due.advanced(milliseconds: unpaced / Self.snapshotBytesPerMillisecondMax)
@@ -209,6 +223,21 @@ final class SourceClient {
             (due, unpaced) = (max(due, host.now), unpaced % Self.snapshotBytesPerMillisecondMax)
         }
         return try spooling { () throws(CommandError) in try spool.finish() }
+    }
+
+    /// Fails if the member blocks reads, as it does while a defragmentation waits for the end of a snapshot.
+    private func requireReads() throws(StandbyFailure) {
+        let probe = RangeRequest.with {
+            ($0.key, $0.countOnly, $0.serializable) = ([0], true, true)
+        }
+        do throws(StandbyFailure) {
+            _ =
+                try call(.range, probe.encoded(), milliseconds: Self.watchdogMilliseconds.timeout)
+                as ReceivedHeaderResponse
+        } catch .failed(let reason) {
+            throw .failed(
+                "the download was abandoned, in case it blocks a defragmentation: \(reason)")
+        }
     }
 
     /// Watches all keys on a second connection.
