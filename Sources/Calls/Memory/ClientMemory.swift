@@ -72,6 +72,15 @@ package final class ClientMemory: Sendable {
     /// The bytes to take from clients without waiting to see which of them are slow.
     package var criticalBytes: Int { max(0, usedBytes - survivalLimit.load(ordering: .relaxed)) }
 
+    /// Returns whether the caller should free `bytes` of those, which other event loops then need not.
+    package func claimCritical(_ bytes: Int) -> Bool {
+        let limit = survivalLimit.load(ordering: .relaxed)
+        return usedBytes > limit
+            && survivalLimit.compareExchange(
+                expected: limit, desired: limit + bytes, ordering: .relaxed
+            ).exchanged
+    }
+
     /// Counts and reports a shortage that affected a client.
     ///
     /// - Parameter limit: nil if the cause is this member's memory for clients.

@@ -91,10 +91,9 @@ extension LoopContext {
 
     /// Telling a slow client takes seconds, which a process that is about to be killed does not have.
     private func disconnectIfCritical() {
-        var excess = memory.shared.criticalBytes
-        guard excess > 0 else { return }
-        for holder in holders(ofMoreThan: ClientMemory.smallBytesMax) where excess > 0 {
-            excess -= holder.heldBytes
+        guard memory.shared.criticalBytes > 0 else { return }
+        for holder in holders(ofMoreThan: ClientMemory.smallBytesMax) {
+            guard memory.shared.claimCritical(holder.heldBytes) else { return }
             memory.shared.record(.slowClient, client: holder.peer.address)
             holder.disconnect()
         }
