@@ -117,17 +117,17 @@ extension Survey {
                 .standbyLag, .degradation, "The standby may lack recent changes of its source.",
                 evidence: failure,
                 fix:
-                    "Correct the cause before the source compacts those changes. If the source is "
-                    + "permanently lost, run \"martlet promote --force\".")
+                    "Correct the cause; if the source compacts those changes first, the history gets a gap. If "
+                    + "the source is permanently lost, run \"martlet promote --force\".")
         case .stopped:
             return Finding(
                 .standbyStopped, .critical,
                 "The standby has stopped following its source, and keeps its data of revision \(member.revision).",
                 evidence: [record.stopReason],
                 fix:
-                    "If the source has lost data, recover it with \"martlet undo PREFIX --to=\(member.revision) "
-                    + "--from=STANDBY_URL\", or run "
-                    + "\"martlet promote --force\". If the source is right, run \"martlet resync\"."
+                    "If the source has lost data, revert it with \"martlet undo PREFIX --to=\(member.revision) "
+                    + "--from=STANDBY_URL\", which also undoes its later writes, or run \"martlet promote --force\". "
+                    + "If the source is right, or once you have corrected its endpoints, run \"martlet resync\"."
             )
         case .demoted:
             return Finding(

@@ -103,6 +103,8 @@ final class FollowSession {
         guard now.since(stalledSince ?? now) < Self.stallMilliseconds << min(store.stallCount, 6)
         else {
             store.stallCount += 1
+            // grpc-proxy sends all watches to one member, even if that has no leader.
+            if store.stallCount > 1 { store.needsSnapshot = true }
             throw .failed(
                 "the watch sends nothing after revision \(store.revision), although the source has more"
             )

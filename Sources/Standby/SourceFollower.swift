@@ -154,6 +154,7 @@ package final class SourceFollower {
         )
         let theirs = try source.record()
         let header = theirs.phase.isReadOnly ? nil : try source.header()
+        if let header { try endpoints.requireSource(header, from: source) }
         // The source's address may have been moved to this cluster.
         store.progress.isReplaced = theirs.phase == .promoted && header?.clusterID != clusterID
         let hasStrayWrite = store.record.strayRevision > 0
@@ -180,7 +181,13 @@ package final class SourceFollower {
             backoff.nextAttempt = now
             return
         }
-        let reason = "\(endpoints.current): \(failure)"
+        var reason = "\(endpoints.current): \(failure)"
+        // With TLS 1.3, a server that wants a client certificate may just close the connection.
+        if case .failed = failure, unreached != nil, endpoints.current.scheme.isSecure,
+            store.options.settings.certFile.isEmpty
+        {
+            reason += " (if the source requires a client certificate, set --martlet-standby-cert)"
+        }
         endpoints.advance()
         // A demoted site expects to be refused until the other one is promoted, and has to follow soon after.
         let isDemoted = store.record.phase == .demoted
@@ -216,7 +223,7 @@ package final class SourceFollower {
         guard case .diverged = failure, store.task?.request.action == .resume else { return "" }
         return store.progress.sourceRevision > store.revision
             ? ". To discard the standby's data, save it with \"martlet snapshot save\", and add --replace"
-            : ". If the source is right, start a new standby with empty data directories"
+            : ". If the source is right, start a new standby with empty data directories and a new place for backups"
     }
 
     private func refuseTask(_ reason: String) throws(StandbyFailure) {

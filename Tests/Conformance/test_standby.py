@@ -302,7 +302,7 @@ def test_a_resync_records_its_gap_and_keeps_the_old_timeline(stack, follow, tmp_
     theirs.compact(after := theirs.put(b"/new", b"v").header.revision)
     flags, standby.flags = standby.flags, [f"--martlet-standby-of={source.url}"]
     standby.start()
-    finding("standby-stopped", at(standby), saying="only if it makes backups")
+    finding("standby-stopped", at(standby), saying="had no backups")
     standby.stop()
     standby.flags = flags
     ours = restart(stack, standby)

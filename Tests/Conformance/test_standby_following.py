@@ -150,6 +150,7 @@ def test_a_member_that_reaches_the_source_takes_over(stack):
     time.sleep(0.2)  # until the balancers have closed their connections
     site.wait_revision(theirs.put(b"/k").header.revision, 60)
     assert site.leader() == reaching
+    assert any("cannot reach the standby's source" in member.log() for member in site.members)
 
 
 @pytest.mark.cluster
@@ -161,6 +162,9 @@ def test_discovered_members_replace_the_configured_one_also_after_a_restart(stac
     source.hand_over(source.members[1])
     first.kill()
     reach(restart(stack, standby), source.client(1).put(b"/k").header.revision)
+    martlet("promote", "--quiet-period=100ms", at(standby))
+    source.client(1).put(b"/late")
+    finding("former-source-written", at(standby))
 
 
 @pytest.mark.parametrize("place", ["archive", "scheduled"])

@@ -115,11 +115,9 @@ enum PromoteCommand {
         }
         guard state.record.phase == .following else { throw state.record.wrongPhase }
         guard state.record.task.refusal.isEmpty else {
-            let remedy =
-                state.record.task.retrySeconds > 0
-                ? "It was renewed or granted during the wait; \"etcdctl lease timetolive --keys\" shows its keys"
-                : "If the source is permanently lost, use --force"
-            throw .refused("not promoted: \(RowText.line(state.record.task.refusal)). \(remedy)")
+            throw .refused(
+                "not promoted: \(RowText.line(state.record.task.refusal))\(try remedy(state.record.task, client))"
+            )
         }
         state = try client.send(.with { $0.action = .promote })
         guard state.record.phase == .promoted else {
@@ -131,6 +129,17 @@ enum PromoteCommand {
             "Promoted at revision \(state.record.promotedRevision), with all of the source's keys, leases and users.\n"
                 + "Point the clients at this cluster. Unless it was demoted, the source still accepts writes."
         )
+    }
+
+    private static func remedy(_ task: StandbyTask, _ client: StandbyClient) throws(CommandError)
+        -> String
+    {
+        guard task.retrySeconds == 0 else {
+            return
+                ". It was renewed or granted during the wait; \"etcdctl lease timetolive --keys\" shows its keys"
+        }
+        return try client.survey().standby?.report.failure.isEmpty == false
+            ? ". If the source is permanently lost, use --force" : ""
     }
 
     private static func force(

@@ -34,7 +34,11 @@ final class TransferCoordinator: ReplicaPart {
             // One transfer runs at a time. A later caller waits for it, and succeeds only if its own target then leads.
             if !transfers.join((origin, target)) { responder.fail(origin, .tooManyRequests) }
         } else {
-            return begin(to: target, for: [(origin, target)], reason: "a client requested it")
+            var reason = "a client requested it"
+            if case .sourceFollower = origin {
+                reason = "this member cannot reach the standby's source"
+            }
+            return begin(to: target, for: [(origin, target)], reason: reason)
         }
         return nil
     }

@@ -199,12 +199,11 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     }
 
     func submit(_ body: ReplicaRequest.Body) {
-        if case .moveLeader(let member) = body {
-            logger.warning(
-                "this member cannot reach the source, so one that can takes over",
-                metadata: ["member": "\(member.rawValue.idText)"])
-        }
-        var request = [ReplicaRequest(origin: .nobody, body: body, byteCount: 0)]
+        // No command has the number 0, so the outcome is ignored.
+        var request = [
+            ReplicaRequest(
+                origin: follower == nil ? .nobody : .sourceFollower(0), body: body, byteCount: 0)
+        ]
         inbox.add(&request)
     }
 

@@ -33,7 +33,7 @@ extension StandbyStore {
     /// Makes the checks that need no snapshot.
     func checkOvertaking(by header: ResponseHeader) throws(StandbyFailure) {
         guard header.clusterID == record.sourceClusterID else {
-            throw unprovable("it is another cluster than the standby has followed")
+            throw unprovable("the standby was not following that cluster")
         }
         let seconds = max(0, host.second - max(record.comparedSecond, record.usersSecond))
         // The interrupted copy has overwritten those times.
@@ -57,7 +57,8 @@ extension StandbyStore {
             host.now.advanced(milliseconds: Self.backupWaitMilliseconds), task?.number
         )
         let reason =
-            "the source has compacted revision \(revision), and the standby's backup of it is not complete"
+            "the source has compacted revision \(revision), and the standby waits for its backup of that; "
+            + "the log has any failure of a backup"
         repeat {
             switch host.backUp(revision: revision) {
             case .done(let name): return name
@@ -66,7 +67,8 @@ extension StandbyStore {
                 try pause(milliseconds: 100)
             case .notConfigured:
                 throw unprovable(
-                    "the standby resynchronizes automatically only if it makes backups")
+                    "the standby had no backups then: restart it with backups, and run \"martlet resync\""
+                )
             }
         } while host.now < deadline && task?.number == number
             && (task == nil || task?.request.action == .resume)

@@ -28,7 +28,7 @@ extension StandbyStore {
         guard last > revision || last == revision && record.phase == .copying else {
             throw .failed(
                 "the data can be replaced only from a source that has passed revision \(revision): "
-                    + "start a new standby with empty data directories")
+                    + "start a new standby with empty data directories and a new place for backups")
         }
         // The revision never decreases, and watches of the present data must learn that it is void.
         let gapStart = record.phase == .copying ? record.gapStart : revision

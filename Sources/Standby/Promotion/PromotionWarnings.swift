@@ -33,7 +33,8 @@ extension FollowSession {
                     + "--quota-backend-bytes.")
         case nil:
             warnings.append(
-                "The source does not report its quota: check that \(Units.size(ours)) is enough (--quota-backend-bytes)."
+                "The source does not report its quota: check that \(Units.size(ours)) is enough "
+                    + "(--quota-backend-bytes)."
             )
         default: break
         }

@@ -15,7 +15,7 @@ struct SourceEndpoints {
     private var all: [EndpointURL] {
         let (settings, record) = (store.options.settings, store.record)
         // Members that were discovered through other flags may belong to another source.
-        guard settings.discoversMembers, record.source == settings.source, record.phase.isReadOnly
+        guard settings.discoversMembers, record.source == settings.source
         else { return settings.endpoints }
         let discovered = record.memberURLs.compactMap(EndpointURL.init(valid:))
         return settings.endpoints + discovered.filter { !settings.endpoints.contains($0) }
@@ -43,11 +43,16 @@ struct SourceEndpoints {
         guard (1..<1 << 42).contains(header.revision) else {
             throw .failed("its revision is out of range")
         }
+        try requireSource(header, from: source)
+        return (source, header)
+    }
+
+    /// A discovered URL may have been given to another cluster since, which says nothing about the source.
+    func requireSource(_ header: ResponseHeader, from source: SourceClient) throws(StandbyFailure) {
         guard
             store.options.settings.endpoints.contains(source.endpoint)
                 || header.clusterID == store.record.sourceClusterID
         else { throw .failed("this former member of the source belongs to another cluster") }
-        return (source, header)
     }
 }
 

@@ -115,7 +115,7 @@ class PromotionCheck:
     acknowledged: int | None = None  # the moment
 
     def promote(self, member: Member) -> None:
-        flags = ["--force", "--yes"] if self.is_forced else []
+        flags = ["--force", "--yes"] if self.is_forced else ["--quiet-period=1s"]
         results = []
 
         def succeeds() -> bool:
