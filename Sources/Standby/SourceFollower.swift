@@ -157,6 +157,8 @@ package final class SourceFollower {
         if let header { try endpoints.requireSource(header, from: source) }
         // The source's address may have been moved to this cluster.
         store.progress.isReplaced = theirs.phase == .promoted && header?.clusterID != clusterID
+        // Another endpoint may still lead to the former source.
+        if header == nil || header?.clusterID == clusterID { endpoints.advance() }
         let hasStrayWrite = store.record.strayRevision > 0
         if hasStrayWrite, theirs.phase == .following, theirs.sourceClusterID == clusterID {
             try store.apply(.strayWrite(revision: 0))
@@ -183,7 +185,8 @@ package final class SourceFollower {
         }
         var reason = "\(endpoints.current): \(failure)"
         // With TLS 1.3, a server that wants a client certificate may just close the connection.
-        if case .failed = failure, unreached != nil, endpoints.current.scheme.isSecure,
+        if case .failed = failure, store.record.sourceClusterID == 0, unreached != nil,
+            endpoints.current.scheme.isSecure,
             store.options.settings.certFile.isEmpty
         {
             reason += " (if the source requires a client certificate, set --martlet-standby-cert)"
@@ -191,7 +194,7 @@ package final class SourceFollower {
         endpoints.advance()
         // A demoted site expects to be refused until the other one is promoted, and has to follow soon after.
         let isDemoted = store.record.phase == .demoted
-        if isDemoted { store.cost.logins = 0 }
+        if isDemoted, case .failed = failure { store.cost.logins = 0 }
         backoff.failed(
             at: now, cost: store.cost, endpointCount: endpoints.count,
             pauseMax: isDemoted ? 1000 : 5000)

@@ -23,8 +23,9 @@ final class StandbyStore {
     weak var watch: EventStream?
     /// Whether a watch has failed to deliver the next revision, so that a snapshot has to.
     var needsSnapshot = false
-    /// How many watches in a row have stalled.
+    /// How many watches in a row have stalled, and how many downloads in a row were abandoned.
     var stallCount = 0
+    var abandonedDownloads = 0
     /// The source's work since the standby was last current, or since the last failure.
     var cost = SourceCost()
     var progress = StandbyProgress() {

@@ -300,6 +300,21 @@ def test_a_split_brain_is_reported_until_the_old_site_follows(stack):
     assert metric(new, "martlet_standby_former_source_written") == 0
 
 
+def test_a_write_after_many_revocations_on_the_former_source_is_found(stack):
+    source, theirs = stack.enter_context(serving(etcd="3.5", flags=NO_FSYNC))
+    leases = [theirs.grant(3000).ID for _ in range(5200)]
+    for start in range(0, len(leases), 100):
+        theirs.txn(success=[op_put(b"/%d" % lease, lease=lease) for lease in leases[start:start + 100]])
+    standby, _ = follow(stack, source.url)
+    martlet("promote", "--quiet-period=1s", "--renewal-interval=1s", at(standby))
+    standby.stop()
+    for lease in leases:
+        theirs.revoke(lease)
+    revision = theirs.put(b"/stray").header.revision
+    standby.start()
+    finding("former-source-written", at(standby), saying=f"wrote revision {revision}")
+
+
 def test_a_promotion_outlasts_the_pauses_of_a_client(stack):
     source, theirs = stack.enter_context(serving(etcd="3.5"))
     standby, _ = follow(stack, source.url)

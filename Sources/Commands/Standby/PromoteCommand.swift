@@ -116,7 +116,7 @@ enum PromoteCommand {
         guard state.record.phase == .following else { throw state.record.wrongPhase }
         guard state.record.task.refusal.isEmpty else {
             throw .refused(
-                "not promoted: \(RowText.line(state.record.task.refusal))\(try remedy(state.record.task, client))"
+                "not promoted: \(RowText.line(state.record.task.refusal))\(remedy(state.record.task, client))"
             )
         }
         state = try client.send(.with { $0.action = .promote })
@@ -131,15 +131,18 @@ enum PromoteCommand {
         )
     }
 
-    private static func remedy(_ task: StandbyTask, _ client: StandbyClient) throws(CommandError)
-        -> String
-    {
+    private static func remedy(_ task: StandbyTask, _ client: StandbyClient) -> String {
         guard task.retrySeconds == 0 else {
             return
                 ". It was renewed or granted during the wait; \"etcdctl lease timetolive --keys\" shows its keys"
         }
-        return try client.survey().standby?.report.failure.isEmpty == false
-            ? ". If the source is permanently lost, use --force" : ""
+        do throws(CommandError) {
+            guard try client.survey().standby?.report.failure.isEmpty == false else { return "" }
+            return ". If the source is permanently lost, use --force"
+        } catch {
+            // The refusal matters more than this advice.
+            return ""
+        }
     }
 
     private static func force(

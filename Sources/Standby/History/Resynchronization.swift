@@ -72,6 +72,8 @@ extension StandbyStore {
             }
         } while host.now < deadline && task?.number == number
             && (task == nil || task?.request.action == .resume)
+        // Another endpoint would not help.
+        if let task, task.number == number { try apply(task.refused(reason)) }
         throw .failed(reason)
     }
 

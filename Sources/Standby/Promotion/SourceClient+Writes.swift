@@ -16,6 +16,9 @@ extension SourceClient {
         throws(StandbyFailure) -> Int64?
     {
         guard start < header.revision else { return nil }
+        guard header.revision - start <= EventStream.backlogRevisionsMax else {
+            return try survivingWrite(after: start, for: store)
+        }
         let events = try EventStream(after: start, of: header.clusterID, from: self, for: store)
         do throws(StandbyFailure) {
             for revision in start + 1...header.revision {

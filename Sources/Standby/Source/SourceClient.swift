@@ -222,6 +222,7 @@ final class SourceClient {
             try store.pause(milliseconds: due.since(host.now))
             (due, unpaced) = (max(due, host.now), unpaced % Self.snapshotBytesPerMillisecondMax)
         }
+        store.abandonedDownloads = 0
         return try spooling { () throws(CommandError) in try spool.finish() }
     }
 
@@ -231,10 +232,11 @@ final class SourceClient {
             ($0.key, $0.countOnly, $0.serializable) = ([0], true, true)
         }
         do throws(StandbyFailure) {
-            _ =
-                try call(.range, probe.encoded(), milliseconds: Self.watchdogMilliseconds.timeout)
-                as ReceivedHeaderResponse
+            let timeout = Self.watchdogMilliseconds.timeout << min(store.abandonedDownloads, 3)
+            _ = try call(.range, probe.encoded(), milliseconds: timeout) as ReceivedHeaderResponse
         } catch .failed(let reason) {
+            // A slow disk blocks reads too, and must not prevent every download.
+            store.abandonedDownloads += 1
             throw .failed(
                 "the download was abandoned, in case it blocks a defragmentation: \(reason)")
         }
