@@ -25,8 +25,8 @@ package final class ClientMemory: Sendable {
     private let unread = Atomic<Int>(0)
     /// The usage that the process's free memory allows.
     private let residentLimit = Atomic<Int>(.max)
-    /// The usage that clients have to fall to at once, or the process may be killed.
-    private let survivalLimit = Atomic<Int>(.max)
+    /// The bytes that clients have to give up at once, or the process may be killed.
+    private let critical = Atomic<Int>(0)
     private let shortages = Mutex([Int](repeating: 0, count: MemoryShortage.allCases.count))
     private let report: Report
 
@@ -66,19 +66,15 @@ package final class ClientMemory: Sendable {
         let minimum = longLivedBytes + capacity / 4
         let limit = max(usedBytes + freeBytes, minimum)
         residentLimit.store(limit, ordering: .relaxed)
-        survivalLimit.store(isCritical ? limit : .max, ordering: .relaxed)
+        critical.store(isCritical ? usedBytes - limit : 0, ordering: .relaxed)
     }
 
     /// The bytes to take from clients without waiting to see which of them are slow.
-    package var criticalBytes: Int { max(0, usedBytes - survivalLimit.load(ordering: .relaxed)) }
+    package var criticalBytes: Int { max(0, critical.load(ordering: .relaxed)) }
 
     /// Returns whether the caller should free `bytes` of those, which other event loops then need not.
     package func claimCritical(_ bytes: Int) -> Bool {
-        let limit = survivalLimit.load(ordering: .relaxed)
-        return usedBytes > limit
-            && survivalLimit.compareExchange(
-                expected: limit, desired: limit + bytes, ordering: .relaxed
-            ).exchanged
+        critical.wrappingSubtract(bytes, ordering: .relaxed).oldValue > 0
     }
 
     /// Counts and reports a shortage that affected a client.
