@@ -15,9 +15,9 @@ A phase's baseline is the nearest window without a standby. It has the same leng
 the length. The exit status is 1 if a phase did not happen, its p99 is more than twice the baseline's, or its longest
 wait more than three times.
 
-A standby normally has its own host. So etcd and the writer are pinned to one half of the cores, and the standby and
-this script to the other, and the standby has its data and TMPDIR on a tmpfs. Needs root, ip, taskset, two cores and
-about 8 GB of memory, and runs in network and mount namespaces of its own.
+A standby normally has its own host. So it gets only the CPU time that etcd and the writer leave, and has its data and
+TMPDIR on a tmpfs. (An etcd that is pinned to a single core delays the writer with each garbage collection.) Needs
+root, ip, chrt, two cores and about 8 GB of memory, and runs in network and mount namespaces of its own.
 """
 import argparse
 import collections
@@ -64,9 +64,8 @@ def connect(port: int) -> Any:
     return grpc.insecure_channel(f"127.0.0.1:{port}", [*rpc.MAXMSG, ("grpc.enable_http_proxy", 0)])
 
 
-def write(samples: Path, etcd_pid: int, cores: list[int]) -> None:
+def write(samples: Path, etcd_pid: int) -> None:
     """The writer; records the start and the latency of each put, and etcd's CPU time after it."""
-    os.sched_setaffinity(0, cores)
     gc.disable()
     put, rng = connect(ETCD_PORT).unary_unary(rpc.PUT), random.Random(1)
     with samples.open("w", buffering=1) as out:
@@ -100,10 +99,12 @@ class Pods:
 
 
 class Server(Process):
-    def __init__(self, program: Path, port: int, cores: list[int], data: Path, log: Path, *flags: str) -> None:
+    def __init__(self, program: Path, port: int, is_idle: bool, data: Path, log: Path, *flags: str) -> None:
         self.port, client, peer = port, f"http://127.0.0.1:{port}", f"http://127.0.0.1:{port + 1}"
+        # The scheduler weighs whole sessions first, if it groups processes by them.
+        idle = ["sh", "-c", '[ ! -e "$0" ] || echo 19 >"$0"; exec chrt --idle 0 "$@"', "/proc/self/autogroup"]
         super().__init__([
-            "taskset", "--cpu-list", ",".join(map(str, cores)), program, "--name=m", f"--data-dir={data}",
+            *(idle if is_idle else []), program, "--name=m", f"--data-dir={data}",
             f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
             f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=m={peer}", *flags], log)
 
@@ -159,18 +160,15 @@ class Bench:
     def __init__(self, args: argparse.Namespace, work: Path, stack: ExitStack) -> None:
         self.args, self.pods = args, Pods(args.size)
         self.windows: list[Window] = []
-        cores = sorted(os.sched_getaffinity(0))
-        require(len(cores) >= 2, "this needs two cores")
+        require(len(os.sched_getaffinity(0)) >= 2, "this needs two cores")
         require(sh("stat", "--file-system", "--format=%T", work).strip() != "tmpfs", "--directory must be on a disk")
-        theirs, ours = cores[:len(cores) // 2], cores[len(cores) // 2:]
-        os.sched_setaffinity(0, ours)
         (memory := work / "memory").mkdir()
         sh("mount", "-t", "tmpfs", "-o", "size=90%", "tmpfs", memory)
         stack.callback(sh, "umount", "--lazy", memory)
         os.environ["TMPDIR"] = str(memory)
-        self.etcd = Server(args.store, ETCD_PORT, theirs, work / "etcd", work / "etcd.log",
+        self.etcd = Server(args.store, ETCD_PORT, False, work / "etcd", work / "etcd.log",
                            f"--quota-backend-bytes={8 << 30}", "--snapshot-count=10000")  # the latter as kubeadm
-        self.standby = Server(args.martlet, STANDBY_PORT, ours, memory / "standby", work / "standby.log",
+        self.standby = Server(args.martlet, STANDBY_PORT, True, memory / "standby", work / "standby.log",
                               f"--martlet-standby-of=http://127.0.0.1:{ETCD_PORT}")
         stack.callback(self.etcd.start().kill)
         stack.callback(self.standby.kill)
@@ -180,7 +178,7 @@ class Bench:
         say(f"etcd has {self.pods.count} pods of {args.size} MB in a database of {size / 1e6:.0f} MB")
         self.samples = memory / "samples"
         self.writer = multiprocessing.get_context("spawn").Process(
-            target=write, args=(self.samples, self.etcd.child.pid, theirs))
+            target=write, args=(self.samples, self.etcd.child.pid))
         self.writer.start()
         stack.callback(self.writer.kill)
         wait_for("first put", lambda: self.samples.stat().st_size, 60)
@@ -228,7 +226,7 @@ class Bench:
 
     def copy(self) -> None:
         # The copy is usually shorter than this; otherwise its baseline comes later.
-        seconds = 2 * self.args.seconds if "copy" in self.args.only else 0
+        seconds = 3 * self.args.seconds if "copy" in self.args.only else 0
         time.sleep(seconds)
         revision = self.etcd.revision()
         with self.window("copy"):

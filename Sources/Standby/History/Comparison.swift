@@ -17,7 +17,7 @@ final class Comparison {
     private static let keysPerPage = 500
     private static let bytesPerPage = 128 << 10
     /// The pause after a page; a page that took longer is followed by a pause of its own length.
-    private static let pauseMillisecondsMin: UInt64 = 10
+    private static let pauseMillisecondsMin: UInt64 = 15
 
     private unowned let store: StandbyStore
     private var schedule: Schedule

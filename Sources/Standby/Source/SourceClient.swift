@@ -16,7 +16,7 @@ final class SourceClient {
     /// etcd cannot reuse freed pages while it sends a snapshot, so a slower download is abandoned.
     private static let snapshotBytesPerMillisecondMin: UInt64 = 1000
     /// A faster download would compete with the source's clients for its disk, processors and network.
-    static let snapshotBytesPerMillisecondMax: UInt64 = 64_000
+    static let snapshotBytesPerMillisecondMax: UInt64 = 25_000
     /// The source sends half of a window at once, so that of a download is small.
     private static let windowBytes: (calls: Int32, watch: Int32) = (1 << 20, 8 << 20)
     /// A wait is interrupted this often to read the watch.
@@ -217,7 +217,7 @@ final class SourceClient {
                 watchdog = (client, host.now)
             }
             unpaced += UInt64(part.blob.count)
-            guard unpaced >= 4 * Self.snapshotBytesPerMillisecondMax else { continue }
+            guard unpaced >= 8 * Self.snapshotBytesPerMillisecondMax else { continue }
             due = due.advanced(milliseconds: unpaced / Self.snapshotBytesPerMillisecondMax)
             try store.pause(milliseconds: due.since(host.now))
             (due, unpaced) = (max(due, host.now), unpaced % Self.snapshotBytesPerMillisecondMax)
