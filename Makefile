@@ -377,10 +377,10 @@ bench-archive: build
 
 bench-standby: build
 	Tests/Conformance/tools.sh --etcd
-	$(PYTHON) Benchmarks/standby_impact.py --martlet $(MARTLET) \
-	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' $(IMPACT)
 	$(PYTHON) Benchmarks/standby.py --martlet $(MARTLET) --kube-bin '$(KUBE_BIN)' \
 	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' $(BENCH)
+	$(PYTHON) Benchmarks/standby_impact.py --martlet $(MARTLET) \
+	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' $(IMPACT)
 
 bench-quota: build
 	Tests/Conformance/tools.sh
