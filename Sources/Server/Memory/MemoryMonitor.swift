@@ -29,7 +29,9 @@ final class MemoryMonitor: @unchecked Sendable {
     /// Idle memory is released at least this often.
     private static let idleMilliseconds: UInt64 = 10_000
     /// The parts of the limit above which free memory is returned to the system, clients get no large messages, and
-    /// clients lose those that they hold. The rest is for the next batch, which can take a fifth within milliseconds.
+    /// clients lose those that they hold.
+    ///
+    /// The rest is for the next batch, which can take a fifth within milliseconds.
     private static let percents = (release: 60, admission: 80, critical: 85)
 
     /// Configures malloc; the first call must happen before any thread starts.
