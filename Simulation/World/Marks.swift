@@ -56,7 +56,7 @@ public final class Marks {
     func reach(_ mark: InternalMark) { internalCounts[mark.rawValue] += 1 }
 
     /// The names and counts of all marks.
-    var named: [(name: String, count: Int)] {
+    package var named: [(name: String, count: Int)] {
         Mark.allCases.map { ($0.name, counts[$0.rawValue]) }
             + InternalMark.allCases.map { ("\($0)", internalCounts[$0.rawValue]) }
     }
