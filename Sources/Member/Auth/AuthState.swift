@@ -150,6 +150,7 @@ package struct AuthMark: Equatable, Sendable {
     }
 
     package var revision: UInt64 { rawValue >> 1 }
+    package var isEnabled: Bool { rawValue & 1 == 1 }
 
     private static let headerShift: Int64 = 8
     private static let headerMask: Int64 = 1 << StoreAccess.headerShift - 1
