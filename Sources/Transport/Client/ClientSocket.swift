@@ -319,9 +319,12 @@ final class ClientSocket {
         }
     }
 
+    /// Whether TLS holds bytes that the socket no longer reports.
+    var hasPendingBytes: Bool { ssl.map { SSL_has_pending($0) == 1 } ?? false }
+
     /// Waits for data or the end of the connection.
     func isReadable(within milliseconds: Int32) -> Bool {
-        if let ssl, SSL_has_pending(ssl) == 1 { return true }
+        if hasPendingBytes { return true }
         var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         return poll(&request, 1, milliseconds) > 0
     }

@@ -14,7 +14,7 @@ public final class GRPCClient {
     private static let readTimeoutsMax = 3
 
     /// One HTTP/2 stream.
-    private final class OpenCall {
+    final class OpenCall {
         var body: ArraySlice<UInt8> = []
         var reader = MessageReader()
         var messages: [[UInt8]] = []
@@ -22,6 +22,9 @@ public final class GRPCClient {
         var isClosed = false
         /// Whether the request stream stays open after `body`.
         var keepsSending = false
+        /// Identifies a concurrent call.
+        var tag: UInt64?
+        var isOversized = false
     }
 
     private let socket: ClientSocket
@@ -35,6 +38,11 @@ public final class GRPCClient {
     /// The call that `begin` started.
     private var current = OpenCall()
     private var fault: String?
+    /// The results of concurrent calls that have not been taken, and the failure that follows them.
+    var ended: [(tag: UInt64, result: ConcurrentResult)] = []
+    var failure: ClientError?
+    /// The size of the concurrent calls' unfinished responses.
+    private var partialBytes = 0
     package var messageBytesMax = 64 << 20
     /// Whether the connection has failed because a message exceeded `messageBytesMax`.
     package private(set) var hasOversizedMessage = false
@@ -79,6 +87,9 @@ public final class GRPCClient {
 
     /// The socket, which a signal handler may shut down to abort a call.
     package var descriptor: Int32 { socket.descriptor }
+
+    var isReadable: Bool { socket.isReadable(within: 0) }
+    var hasDecryptedBytes: Bool { socket.hasPendingBytes }
 
     /// Starts a call with a single request message; the previous call must have ended.
     ///
@@ -133,7 +144,7 @@ public final class GRPCClient {
         (target.tls == nil ? "http" : "https", target.authority)
     }
 
-    private func start(
+    func start(
         _ path: String, _ message: [UInt8], token: String, timeoutMilliseconds: Int?,
         metadata: [(String, String)] = []
     ) throws(ClientError) -> OpenCall {
@@ -181,7 +192,7 @@ public final class GRPCClient {
     }
 
     /// Sends what can be sent, and processes the next bytes from the server.
-    private func exchange() throws(ClientError) {
+    func exchange() throws(ClientError) {
         try flush()
         let count = try read()
         let taken = nghttp2_session_mem_recv(
@@ -212,7 +223,7 @@ public final class GRPCClient {
             reason: "the connection is open, but the server does not respond", fault: .timedOut)
     }
 
-    private func checkStatus(of call: OpenCall) throws(ClientError) {
+    func checkStatus(of call: OpenCall) throws(ClientError) {
         let fields = call.fields
         guard let text = fields["grpc-status"] else {
             let code = fields[":status"].map { "HTTP status \($0)" } ?? "the call was reset"
@@ -266,7 +277,9 @@ public final class GRPCClient {
         of call: OpenCall, _ buffer: UnsafeMutableRawBufferPointer,
         _ flags: UnsafeMutablePointer<UInt32>
     ) -> Int {
-        guard !call.body.isEmpty else { return Int(NGHTTP2_ERR_DEFERRED.rawValue) }
+        guard !call.body.isEmpty || !call.keepsSending else {
+            return Int(NGHTTP2_ERR_DEFERRED.rawValue)
+        }
         let count = min(buffer.count, call.body.count)
         call.body.prefix(count).withUnsafeBytes { buffer.copyMemory(from: $0) }
         call.body.removeFirst(count)
@@ -275,12 +288,18 @@ public final class GRPCClient {
     }
 
     private func take(_ bytes: UnsafeRawBufferPointer, on stream: Int32) {
-        guard let call = calls[stream] else { return }
+        guard let call = calls[stream], !call.isOversized else { return }
         var rest = bytes
+        partialBytes -= call.reader.partialBytes
+        defer {
+            partialBytes += call.reader.partialBytes
+            if call.tag != nil { received(call, on: stream) }
+        }
         while !rest.isEmpty, fault == nil {
             switch call.reader.next(&rest, bytesMax: messageBytesMax) {
             case .needsMore: return
             case .message(let message): call.messages.append(message)
+            case .tooLarge where call.tag != nil: return call.isOversized = true
             case .tooLarge(let count):
                 (fault, hasOversizedMessage) = ("a message of \(count) bytes", true)
             case .compressed, .unexpectedCompression:
@@ -288,6 +307,25 @@ public final class GRPCClient {
             case .badFlag(let flag): fault = "a message with the flag \(flag)"
             }
         }
+    }
+
+    /// Lets a concurrent call's stream close after its response or status, or cancels it if the response is too large.
+    private func received(_ call: OpenCall, on stream: Int32) {
+        if call.isOversized || partialBytes > 4 * messageBytesMax {
+            partialBytes -= call.reader.partialBytes
+            (call.isOversized, call.reader) = (true, MessageReader())
+            nghttp2_submit_rst_stream(session, 0, stream, NGHTTP2_CANCEL.rawValue)
+        } else if call.keepsSending, call.isClosed || !call.messages.isEmpty {
+            call.keepsSending = false
+            nghttp2_session_resume_data(session, stream)
+        }
+    }
+
+    private func close(_ stream: Int32, errorCode: UInt32) {
+        guard let call = calls.removeValue(forKey: stream) else { return }
+        call.isClosed = true
+        partialBytes -= call.reader.partialBytes
+        if let tag = call.tag { end(call, tag: tag, errorCode: errorCode) }
     }
 
     private static func of(_ owner: UnsafeMutableRawPointer?) -> GRPCClient {
@@ -317,10 +355,12 @@ public final class GRPCClient {
                 let call = GRPCClient.of(owner).calls[head.stream_id], call.keepsSending
             else { return 0 }
             call.isClosed = true
+            if call.tag != nil { GRPCClient.of(owner).received(call, on: head.stream_id) }
             return 0
         }
-        nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) { _, stream, _, owner in
-            GRPCClient.of(owner).calls.removeValue(forKey: stream)?.isClosed = true
+        nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) {
+            _, stream, code, owner in
+            GRPCClient.of(owner).close(stream, errorCode: code)
             return 0
         }
     }
