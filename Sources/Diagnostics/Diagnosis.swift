@@ -47,6 +47,7 @@ package struct Finding {
         case standbyLag = "standby-lag"
         case standbyStopped = "standby-stopped"
         case standbyFlags = "standby-flags"
+        case forwarding
         case formerSourceWritten = "former-source-written"
         case standbyPromoted = "standby-promoted"
         case demoted

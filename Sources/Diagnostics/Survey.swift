@@ -48,6 +48,8 @@ package struct Survey {
     package var ownCertificates: [CertificateReport] = []
     /// That command's clock, in seconds since 1970.
     package var ownTime: Int64 = 0
+    /// The last direct write to a standby's source with its keys, which reports omit; nil if it is not known.
+    package var directWrites: DirectWrites?
 
     /// Builds a survey from the reports that one member collected.
     package init(reports: [MemberReport]) {

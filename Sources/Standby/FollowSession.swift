@@ -22,7 +22,7 @@ final class FollowSession {
     let source: SourceClient
     let comparison: Comparison
     let started: Tick
-    var leases: LeaseMirror
+    let leases: LeaseMirror
     var users: UserMirror
     /// When the last change arrived, or when the session began.
     private(set) var lastChange: Tick
@@ -54,19 +54,25 @@ final class FollowSession {
     /// Does the work that is due, and applies the events that arrive within a moment.
     func step() throws(StandbyFailure) {
         // Users come first, because they can reveal a restore that has changed no key.
-        if users.schedule.isDue(at: now) { try users.synchronize(confirms: false) }
+        if users.isDue(at: now) { try users.synchronize(confirms: false, meanwhile: keepUp) }
         if leases.schedule.isDue(at: now) { try leases.synchronize() }
         if store.options.settings.discoversMembers, members.isDue(at: now) {
             let start = now
-            try source.discoverMembers(for: store)
+            try source.discoverMembers()
             members.ran(for: now.since(start), until: now)
         }
         comparison.startIfDue()
         let wasComparing = comparison.isRunning
         try advance()
+        try attribute()
         guard wasComparing, !comparison.isRunning else { return }
-        try users.synchronize(confirms: true)
-        try leases.synchronize(readsAll: true)
+        try users.synchronize(confirms: true, meanwhile: keepUp)
+        try leases.synchronize(readsAll: true, meanwhile: keepUp)
+    }
+
+    /// Applies the events that have arrived during slow work, if forwarded writes wait for them.
+    func keepUp() throws(StandbyFailure) {
+        if store.record.forwards { try receive(within: 0) }
     }
 
     /// Applies the events that arrive within a moment, and compares a page if one is due.
@@ -85,8 +91,9 @@ final class FollowSession {
         return header
     }
 
-    private func receive(within milliseconds: UInt64) throws(StandbyFailure) {
+    func receive(within milliseconds: UInt64) throws(StandbyFailure) {
         try store.reload()
+        try store.checkHoldDeadline()
         if lastProbe.map({
             now.since($0.sent) >= Self.probeMilliseconds || $0.barrier < store.record.barrier
         }) ?? true {

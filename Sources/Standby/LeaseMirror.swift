@@ -6,7 +6,8 @@ internal import Member
 internal import Storage
 
 /// The leases of one session.
-struct LeaseMirror {
+final class LeaseMirror {
+    private static let leasesPerStep = 100
     private let store: StandbyStore
     private let source: SourceClient
     /// The stored TTLs by lease ID.
@@ -20,7 +21,7 @@ struct LeaseMirror {
     }
 
     /// Stores the leases that changes refer to, so that no key arrives before its lease.
-    mutating func addLeases(of changes: [SourceChange]) throws(StandbyFailure) {
+    func addLeases(of changes: [SourceChange]) throws(StandbyFailure) {
         if !attached.isEmpty, changes.contains(where: { !$0.record.isLive }) {
             try store.read { (keys, _) throws(StorageError) in
                 for change in changes where !change.record.isLive {
@@ -39,9 +40,13 @@ struct LeaseMirror {
 
     /// Adds and removes leases to match the source's list; returns the leases whose TTLs it has read.
     ///
-    /// - Parameter readsAll: whether to read the TTLs of known leases too, whose IDs may have been granted again.
+    /// - Parameters:
+    ///   - readsAll: whether to read the TTLs of known leases too, whose IDs may have been granted again.
+    ///   - meanwhile: called between the steps of that.
     @discardableResult
-    mutating func synchronize(readsAll: Bool = false) throws(StandbyFailure) -> [SourceLease] {
+    func synchronize(readsAll: Bool = false, meanwhile: () throws(StandbyFailure) -> Void = {})
+        throws(StandbyFailure) -> [SourceLease]
+    {
         let start = store.host.now
         let ids = (try source.call(.leaseLeases, milliseconds: 15_000) as SourceLeaseList).ids
         schedule.ran(for: store.host.now.since(start), until: store.host.now)
@@ -51,19 +56,26 @@ struct LeaseMirror {
             uniqueKeysWithValues: stored.filter { listed.contains($0.id) }.map {
                 ($0.id, $0.timeToLive)
             })
-        let leases = try source.leases(readsAll ? ids : ids.filter { known[$0] == nil })
-        try apply(leases, removed: stored.map(\.id).filter { !listed.contains($0) })
+        try store.apply(leases: [], removed: stored.map(\.id).filter { !listed.contains($0) })
+        let wanted = readsAll ? ids : ids.filter { known[$0] == nil }
+        var leases: [SourceLease] = []
+        for start in stride(from: 0, to: wanted.count, by: Self.leasesPerStep) {
+            let step = try source.leases(Array(wanted[start...].prefix(Self.leasesPerStep)))
+            try apply(step)
+            leases += step
+            try meanwhile()
+        }
         return leases
     }
 
-    private mutating func apply(_ leases: [SourceLease], removed: [Int64] = [])
+    private func apply(_ leases: [SourceLease])
         throws(StandbyFailure)
     {
         let changed = leases.filter { known.updateValue($0.granted, forKey: $0.id) != $0.granted }
         try store.apply(
             leases: changed.map {
                 LeaseRow(id: $0.id, timeToLive: $0.granted, remaining: $0.granted)
-            }, removed: removed)
+            })
     }
 
     /// The lease whose next renewal is furthest from being overdue; nil if all are overdue or never renewed.

@@ -46,7 +46,7 @@ struct SessionStart {
     {
         try store.requireRevision(in: header)
         let backlog = header.revision - store.revision
-        let replays = backlog > (store.needsSnapshot ? 0 : store.options.backlogRevisionsMax)
+        let replays = backlog > (store.needsSnapshot ? 0 : store.backlogRevisionsMax)
         if !replays { store.cost.bytes += Int(backlog) * Self.revisionBytes }
         let events = try watch(
             source, after: replays ? header.revision : store.revision, at: header)

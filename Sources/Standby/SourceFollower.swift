@@ -72,9 +72,12 @@ package final class SourceFollower {
 
     private func advance(_ session: FollowSession) throws(StandbyFailure) {
         if let task = store.task {
-            try store.apply(
-                [.prepare, .check].contains(task.request.action)
-                    ? session.run(task) : task.succeeded)
+            switch task.request.action {
+            case .prepare, .check: try store.apply(session.run(task))
+            case .forward: try store.apply(session.startForwarding(task))
+            case .cutOver: try store.apply(session.cutOver(task))
+            default: try store.apply(task.succeeded)
+            }
         } else {
             try session.step()
         }
@@ -108,6 +111,9 @@ package final class SourceFollower {
     private func requireSuccessor(_ source: SourceClient) throws(StandbyFailure) {
         let phase = try source.record().phase
         store.progress.isReplaced = phase == .promoted
+        if phase == .none, store.task?.request.action != .replace {
+            try UserMirror(store, source).requireOwnUsers()
+        }
         guard phase.isReadOnly else { return }
         guard phase == .demoted else { throw .failed("that cluster has not been promoted yet") }
         guard try source.header().revision > store.revision else {
@@ -167,7 +173,7 @@ package final class SourceFollower {
             !hasStrayWrite
         {
             let start = checkedRevision > 0 ? checkedRevision : store.record.promotedRevision
-            if let revision = try source.write(after: start, through: header, for: store) {
+            if let revision = try source.write(after: start, through: header) {
                 try store.apply(.strayWrite(revision: revision))
             }
             checkedRevision = header.revision
@@ -224,6 +230,11 @@ package final class SourceFollower {
 
     private func advice(after failure: StandbyFailure) -> String {
         guard case .diverged = failure, store.task?.request.action == .resume else { return "" }
+        guard store.record.phase != .demoted else {
+            return
+                ". If this cluster has the current data, restore the source from a new snapshot of it, without a "
+                + "revision bump. If the source has, run \"martlet resync --replace\""
+        }
         return store.progress.sourceRevision > store.revision
             ? ". To discard the standby's data, save it with \"martlet snapshot save\", and add --replace"
             : ". If the source is right, start a new standby with empty data directories and a new place for backups"

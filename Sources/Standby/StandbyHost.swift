@@ -91,6 +91,8 @@ package struct StandbyOptions {
     package var quotaBytes: Int64?
     package var requestBytesMax = Int.max
     package var operationsMax = Int.max
+    /// Why the member's settings do not allow forwarding; empty if they do.
+    package var misconfiguration = ""
     // Only the simulation lowers this.
     var backlogRevisionsMax = EventStream.backlogRevisionsMax
 
@@ -112,6 +114,8 @@ package struct StandbyProgress: Sendable {
     package internal(set) var failure = ""
     /// Whether the other site was promoted, and accepts writes.
     package internal(set) var isReplaced = false
+    /// A member whose forwarded writes are not known; empty for none.
+    package internal(set) var unreportedMember = ""
 
     package init() {}
 }

@@ -28,6 +28,9 @@ final class StandbyStore {
     var abandonedDownloads = 0
     /// The source's work since the standby was last current, or since the last failure.
     var cost = SourceCost()
+    /// Nil unless the standby forwards writes.
+    var attribution: Attribution?
+    var holdDeadline: Tick?
     var progress = StandbyProgress() {
         didSet { host.publish(progress) }
     }
@@ -44,6 +47,15 @@ final class StandbyStore {
 
     /// The size at which a command with changes is sent; it is small, because each key may dirty another page.
     var commandBytes: Int { min(512 << 10, options.budget.limitBytes / 2048) }
+
+    /// The largest backlog that a watch supplies; forwarded writes would wait for a snapshot, so they justify more.
+    var backlogRevisionsMax: Int64 { options.backlogRevisionsMax * (record.forwards ? 25 : 1) }
+
+    /// Ends waits for the source while members hold their writes.
+    func checkHoldDeadline() throws(StandbyFailure) {
+        guard let holdDeadline, host.now >= holdDeadline else { return }
+        throw .failed("the source has not responded in time")
+    }
 
     /// The operator's request that this leader has to execute.
     var task: StandbyTask? {
@@ -72,6 +84,7 @@ final class StandbyStore {
             (try StandbyRecord(storedOn: keys.connection), view.revision)
         }
         readIndex = index
+        if !record.forwards { attribution = nil }
         guard record.epoch == epoch + ownChanges else { throw .interrupted }
     }
 
@@ -144,6 +157,7 @@ final class StandbyStore {
         switch change {
         case .beginCopy, .endCopy, .stop: true
         case .follow: record.phase != .following
+        case .finishTask(let task): task.hasSucceeded(.cutOver)
         default: false
         }
     }

@@ -10,30 +10,81 @@ internal import Storage
 
 /// The users of one session.
 struct UserMirror {
+    private static let intervalMilliseconds: UInt64 = 10_000
+
     private let store: StandbyStore
     private let source: SourceClient
-    private(set) var schedule = Schedule(milliseconds: 10_000, pauseFactor: 20)
+    private var schedule = Schedule(milliseconds: intervalMilliseconds, pauseFactor: 20)
+    private var lastCheck = Tick(milliseconds: 0)
 
     init(_ store: StandbyStore, _ source: SourceClient) {
         (self.store, self.source) = (store, source)
     }
 
+    /// Forwarding cannot pause after a slow download, because it needs a recent check.
+    func isDue(at now: Tick) -> Bool {
+        store.record.forwards
+            ? now.since(lastCheck) >= Self.intervalMilliseconds : schedule.isDue(at: now)
+    }
+
     /// Copies the users if they have changed.
     ///
-    /// - Parameter confirms: whether to rule out an undetectable change too, and to record that they are current.
-    mutating func synchronize(confirms: Bool) throws(StandbyFailure) {
+    /// - Parameters:
+    ///   - confirms: whether to rule out an undetectable change too, and to record that they are current.
+    ///   - meanwhile: called often during a download.
+    mutating func synchronize(confirms: Bool, meanwhile: () throws(StandbyFailure) -> Void = {})
+        throws(StandbyFailure)
+    {
         let (start, second) = (store.host.now, store.host.second)
-        if try hasChanged() ?? confirms {
-            let snapshot = try source.snapshot()
-            try store.apply(.users(try spooling(snapshot.users), second: second))
-        } else if confirms {
+        // Members forward only while the users are known to be current.
+        let (recordsCheck, isChanged) = (store.record.forwards, try hasChanged())
+        if isChanged ?? confirms {
+            try store.apply(.users(try users(meanwhile: meanwhile), second: second))
+        } else if confirms || recordsCheck && isChanged != nil {
             try store.apply(.users(nil, second: second))
         }
         schedule.ran(for: store.host.now.since(start), until: store.host.now)
+        lastCheck = start
+    }
+
+    /// Downloads the source's users and roles, unless it has none.
+    private func users(meanwhile: () throws(StandbyFailure) -> Void) throws(StandbyFailure)
+        -> EtcdAuth
+    {
+        if let status = try source.authStatus(), !status.isEnabled, try names(.userList).isEmpty,
+            try names(.roleList).isEmpty
+        {
+            var none = EtcdAuth()
+            none.revision = max(1, status.revision)
+            return none
+        }
+        let client = store.record.forwards ? try SourceClient(beside: source) : source
+        return try spooling(try client.snapshot(meanwhile: meanwhile).users)
+    }
+
+    private func names(_ list: Method) throws(StandbyFailure) -> [[UInt8]] {
+        (try source.call(list) as SourceNames).names.map(\.array)
+    }
+
+    /// Throws unless the source has the users that a former primary has changed, which no key would reveal.
+    func requireOwnUsers() throws(StandbyFailure) {
+        let ours = try store.read { (keys, _) throws(StorageError) in
+            try AuthState.read(on: keys.connection)
+        }
+        guard ours.revision > 1 else { return }
+        let isOlder =
+            if let theirs = try source.authStatus() {
+                (theirs.revision, theirs.isEnabled ? 1 : 0) < (
+                    ours.revision, ours.isEnabled ? 1 : 0
+                )
+            } else {
+                try hasChanged() == true
+            }
+        if isOlder { throw .diverged("the source has older users than this cluster") }
     }
 
     /// Returns nil if only a snapshot can tell.
-    private func hasChanged() throws(StandbyFailure) -> Bool? {
+    func hasChanged() throws(StandbyFailure) -> Bool? {
         let ours = try store.read { (keys, _) throws(StorageError) in
             try AuthState.read(on: keys.connection)
         }
@@ -49,8 +100,7 @@ struct UserMirror {
             return current != copied
         }
         if source.hasToken, !ours.isEnabled { return true }
-        let users = (try source.call(.userList) as SourceNames).names.map(\.array)
-        let roles = (try source.call(.roleList) as SourceNames).names.map(\.array)
+        let (users, roles) = (try names(.userList), try names(.roleList))
         guard users == ours.users.map(\.name), roles == ours.roles.map(\.name) else { return true }
         return users.isEmpty && roles.isEmpty ? false : nil
     }

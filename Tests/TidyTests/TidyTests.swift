@@ -50,6 +50,7 @@ import Testing
         "Sources/Server/Process/Process.swift",
         "Sources/Storage/Disk/Monitor.swift",
         "Sources/Member/Standby/StandbyBug.swift",
+        "Sources/Server/Standby/RelayThread.swift",
         "Sources/Server/Standby/StandbyThread.swift",
         "Sources/Storage/History/ArchiveBug.swift",
         "Sources/Storage/Pages/MetaFile.swift",

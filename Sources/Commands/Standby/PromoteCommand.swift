@@ -18,9 +18,10 @@ enum PromoteCommand {
             purpose: "make a standby the primary",
             summary: """
                 Makes the standby at --endpoints accept writes, with the source's last revision, leases and users.
-                Run it with --dry-run first, then cut all clients off from the source, which must keep running, and
-                run it again. It refuses while the source is written or its leases are renewed. Martlet cannot fence
-                an etcd: a client that is idle now can still write there later. If the source is gone, use --force.
+                Run it with --dry-run first. Then move all clients to the standby ("martlet forward on"), or cut them
+                off from the source, which must keep running, and run it again. It refuses while a client writes or
+                renews leases on the source directly. Martlet cannot fence an etcd: a client that is idle now can
+                still write there later. If the source is gone, use --force.
                 """,
             fileCount: 0,
             flags: [
@@ -30,15 +31,18 @@ enum PromoteCommand {
                 ),
                 CommandFlag(
                     "quiet-period", default: "15s",
-                    "How long the source must have no writes; at most 10m. Unless given, it is shortened to fit the "
-                        + "source's recent writes."),
+                    "How long the source must have no direct writes; at most 10m. Unless given, it is 1m while the "
+                        + "standby forwards, and otherwise shortened to fit the source's recent writes."
+                ),
                 CommandFlag(
                     "renewal-interval", default: "0s",
                     "The longest time between a client's renewals of a lease. Defaults to half of each TTL."
                 ),
                 CommandFlag(
                     "wait", default: "1m",
-                    "The maximum time to wait until all renewals are overdue."),
+                    "The maximum time to wait until all renewals are overdue. While the standby forwards, it also "
+                        + "covers the quiet period, which is then added to its default."
+                ),
                 CommandFlag(
                     "force", default: "false",
                     "Promote without the source. Its latest writes may be lost, and clients must relist."
@@ -61,11 +65,10 @@ enum PromoteCommand {
             return Console.printLine(
                 "This cluster was already promoted, at revision \(state.record.promotedRevision).")
         }
-        try isForced ? force(client, state, flags) : promote(client, flags)
+        try isForced ? force(client, state, flags) : promote(client, state.record, flags)
     }
 
-    private static func promote(_ client: StandbyClient, _ flags: CommandFlags) throws(CommandError)
-    {
+    private static func request(_ flags: CommandFlags) throws(CommandError) -> StandbyRequest {
         var request = StandbyRequest.empty
         request.action = try flags.boolean("dry-run") ? .prepare : .check
         request.quietMilliseconds = try flags.duration("quiet-period").milliseconds
@@ -74,7 +77,20 @@ enum PromoteCommand {
         guard request.quietMilliseconds <= 600_000 else {
             throw .usage("--quiet-period must be at most 10m")
         }
+        return request
+    }
+
+    private static func promote(
+        _ client: StandbyClient, _ record: StandbyRecord, _ flags: CommandFlags
+    ) throws(CommandError) {
+        var request = try Self.request(flags)
         let waitSecondsMax = try flags.duration("wait").components.seconds
+        guard !record.forwards else {
+            let quiet = request.derivesQuietPeriod ? 60 : request.quietMilliseconds / 1000
+            return try cutOver(
+                client, request,
+                waitSecondsMax: flags.isGiven("wait") ? waitSecondsMax : waitSecondsMax + quiet)
+        }
         var state = try client.run(request)
         for warning in state.record.task.warnings {
             Console.warn("Warning: \(RowText.line(warning))")
@@ -131,7 +147,7 @@ enum PromoteCommand {
         )
     }
 
-    private static func remedy(_ task: StandbyTask, _ client: StandbyClient) -> String {
+    static func remedy(_ task: StandbyTask, _ client: StandbyClient) -> String {
         guard task.retrySeconds == 0 else {
             return
                 ". It was renewed or granted during the wait; \"etcdctl lease timetolive --keys\" shows its keys"

@@ -40,8 +40,9 @@ struct StandbyClient {
     /// Has the leader execute a task, and returns the state in which the task is finished.
     func run(_ request: StandbyRequest) throws(CommandError) -> StandbyResponse {
         var response = try send(request)
-        guard response.isAccepted else { return response }
         let task = response.record.task
+        // If `send` has repeated the request, the task may already be running.
+        guard response.isAccepted || task.request == request else { return response }
         while !response.record.task.isFinished {
             guard response.header.raftTerm == task.term else {
                 throw .refused("the cluster's leader has changed: run the command again")

@@ -3,6 +3,7 @@
 // rules (Diagnostics), layout (Diagnosis+Text.swift).
 
 internal import Diagnostics
+internal import Etcd
 internal import Formatting
 internal import Glibc
 internal import Machine
@@ -85,6 +86,11 @@ enum StatusCommand {
                 $0.report.restart.map(poll.isNew) == false
             }.map(\.name)
         }
+        if !flags.isGiven("bundle"),
+            (survey.standby?.report.record.forwarding.directWrites.revision ?? 0) > 0
+        {
+            survey.directWrites = directWrites(endpoints, until: began + 88 * share)
+        }
         var diagnosis = Diagnosis(survey, ignoring: ignored)
         // A bundle is written before the names of prefixes are added, because they are parts of keys.
         if flags.isGiven("bundle") {
@@ -101,6 +107,21 @@ enum StatusCommand {
         addNames(to: &diagnosis, from: reached, endpoints, until: began + 88 * share)
         Console.printLine(format.isJSON ? JSON(diagnosis.jsonFields).text : diagnosis.text)
         Console.finish(diagnosis.exitStatus, statusIfLost: 3)
+    }
+
+    /// Asks a standby for the keys of the last direct write to its source, which only root may see.
+    private static func directWrites(_ endpoints: EndpointFlags, until deadline: UInt64)
+        -> DirectWrites?
+    {
+        Parallel.map([endpoints], until: deadline) { endpoints -> DirectWrites? in
+            do throws(CommandError) {
+                let response: StandbyResponse = try ClusterClient(endpoints).call(
+                    .standby, StandbyRequest.empty)
+                return response.record.forwarding.directWrites
+            } catch {
+                return nil
+            }
+        }.first.flatMap { $0 }.flatMap { $0 }
     }
 
     private static let queriesByKind: [Finding.Kind: String] = [

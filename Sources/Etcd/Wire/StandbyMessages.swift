@@ -32,9 +32,16 @@ package struct StandbyRequest: FieldMessage, Hashable {
         package static let promote = Action(rawValue: 10)
         /// Tells a leader that cannot reach the source that `member` can.
         package static let volunteer = Action(rawValue: 11)
+        /// Turns forwarding on, after checking that the source allows it.
+        package static let forward = Action(rawValue: 12)
+        package static let stopForwarding = Action(rawValue: 13)
+        /// Like `promote` for a standby that forwards: holds all writes, checks again, and promotes.
+        package static let cutOver = Action(rawValue: 14)
+        /// Tells the leader what a member has forwarded.
+        package static let report = Action(rawValue: 15)
 
         /// Whether only members send the action.
-        package var isInternal: Bool { [.barrier, .obsolete, .volunteer].contains(self) }
+        package var isInternal: Bool { [.barrier, .obsolete, .volunteer, .report].contains(self) }
     }
 
     package var action = Action.read
@@ -49,6 +56,7 @@ package struct StandbyRequest: FieldMessage, Hashable {
     /// Whether `quietMilliseconds` is only the maximum of a period that follows from the source's history.
     package var derivesQuietPeriod = false
     package var member: UInt64 = 0
+    package var report = RelayReport.empty
 
     package static var empty: Self { Self() }
 
@@ -61,6 +69,7 @@ package struct StandbyRequest: FieldMessage, Hashable {
         try fields.field(6, &quietRevision)
         try fields.field(7, &derivesQuietPeriod)
         try fields.field(8, &member)
+        try fields.field(9, &report)
     }
 }
 
@@ -82,6 +91,8 @@ package struct StandbyTask: FieldMessage, Hashable {
     package var warnings: [String] = []
     /// After a `prepare`, how long a promotion would wait for the source to be quiet.
     package var quietSeconds: Int64 = 0
+    /// After a `cutOver`, for how long the members had held writes when it finished.
+    package var heldMilliseconds: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -97,6 +108,7 @@ package struct StandbyTask: FieldMessage, Hashable {
         try fields.field(8, &milliseconds)
         try fields.field(9, &warnings)
         try fields.field(10, &quietSeconds)
+        try fields.field(11, &heldMilliseconds)
     }
 }
 
@@ -172,6 +184,7 @@ package struct StandbyRecord: FieldMessage, Hashable {
     /// The log index at which the cluster last started a timeline without a restore; 0 if it never did.
     package var timelineIndex: UInt64 = 0
     package var task = StandbyTask.empty
+    package var forwarding = ForwardingRecord.empty
 
     package static var empty: Self { Self() }
 
@@ -203,6 +216,7 @@ package struct StandbyRecord: FieldMessage, Hashable {
         try fields.field(24, &putsMax)
         try fields.field(25, &gapSecond)
         try fields.field(26, &gapBackup)
+        try fields.field(27, &forwarding)
     }
 }
 
@@ -242,6 +256,10 @@ package struct StandbyReport: FieldMessage {
     package var failure = ""
     /// Whether the other site was promoted, and accepts writes.
     package var isReplaced = false
+    /// A member whose forwarded writes the leader does not know, so that it cannot notice direct writes.
+    package var unreportedMember = ""
+    /// Nil if the member's release cannot forward.
+    package var relay: RelayState?
 
     package static var empty: Self { Self() }
 
@@ -253,5 +271,7 @@ package struct StandbyReport: FieldMessage {
         try fields.field(4, &sourceRevision)
         try fields.field(5, &failure)
         try fields.field(6, &isReplaced)
+        try fields.field(7, &unreportedMember)
+        try fields.field(8, &relay)
     }
 }

@@ -49,7 +49,7 @@ package struct EtcdAuth: Equatable, Sendable {
     private static let enabledKey = Array("authEnabled".utf8)
     private static let revisionKey = Array("authRevision".utf8)
 
-    init() {}
+    package init() {}
 
     // MARK: etcd's buckets
 

@@ -53,6 +53,7 @@ package final class SharedStatus: Sendable {
     private let atomicCapacity = Atomic<UInt64>(0)
     private let atomicPublishWaiters = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
+    private let atomicCannotForward = Atomic<Bool>(false)
 
     package var term: Term {
         get { Term(atomicTerm.load(ordering: .relaxed)) }
@@ -317,6 +318,14 @@ package final class SharedStatus: Sendable {
 
     /// The leases that event loops may renew without the replica.
     package let sharedLeases = SharedLeases()
+
+    package let relayReports = RelayReports()
+
+    /// Whether this member should forward requests to a standby's source, and cannot forward any.
+    package var cannotForward: Bool {
+        get { atomicCannotForward.load(ordering: .relaxed) }
+        set { atomicCannotForward.store(newValue, ordering: .relaxed) }
+    }
 
     package init() {}
 

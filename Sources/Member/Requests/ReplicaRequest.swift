@@ -45,7 +45,7 @@ package struct ReplicaRequest: Sendable {
     /// The request's encoded size, which counts against queue limits.
     package let byteCount: Int
     /// The identity that the request is authorized against.
-    let principal: Principal
+    package let principal: Principal
     /// When the request times out; from then on, it may be dropped from the queue.
     package var expires = Tick(milliseconds: .max)
     /// When `RequestQueue.takeExpired` first saw the request; this preserves its age when the queue is reordered.

@@ -24,7 +24,9 @@ extension Executor {
             return []
         case .rows(let changes): try admit(changes)
         case .finishTask(let task):
-            guard task.number == standby.task.number else { throw .refused(.canceled) }
+            guard task.number == standby.task.number, !standby.task.isFinished,
+                !task.hasSucceeded(.cutOver) || standby.holdsWrites(inTerm: batch.term.rawValue)
+            else { throw .refused(.canceled) }
         default: break
         }
         return try changingStandby { () throws(StorageError) in try apply(command.change) }
@@ -85,13 +87,21 @@ extension Executor {
             standby.enter(.stopped)
             (standby.stopReason, standby.stopRevision) = (reason, revision)
             standby.refuseTask(reason)
-        case .finishTask(let task):
-            standby.task = task
-            standby.task.isFinished = true
-            (standby.task.revision, standby.task.milliseconds) = (keys.revision, now.milliseconds)
+        case .finishTask(let task): try finish(task)
         case .strayWrite(let revision): standby.strayRevision = revision
+        case .directWrites(let writes):
+            if standby.forwards { standby.forwarding.directWrites = writes }
+        case .hold(let task): if standby.forwards { standby.forwarding.hold = task }
         }
         return []
+    }
+
+    private func finish(_ task: StandbyTask) throws(StorageError) {
+        standby.task = task
+        standby.task.isFinished = true
+        (standby.task.revision, standby.task.milliseconds) = (keys.revision, now.milliseconds)
+        if task.hasSucceeded(.forward) { standby.forwarding.isOn = true }
+        if task.hasSucceeded(.cutOver) { try promote() }
     }
 
     // MARK: events

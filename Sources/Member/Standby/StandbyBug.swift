@@ -29,9 +29,28 @@
         /// A promotion does not restart the TTLs of leases.
         case leasesNotRestarted
 
+        // The remaining bugs need forwarding.
+        /// A response or a linearizable read does not wait until the source's revision is applied.
+        case revisionNotAwaited
+        /// A write is acknowledged although a forced promotion has lost it.
+        case lostWriteAcknowledged
+        /// A write whose connection has broken is sent again.
+        case unknownWriteResent
+        /// A member reports that it holds writes while some are still open.
+        case openWritesIgnored
+        /// A member sends writes to the source again before it knows how the promotion has ended.
+        case holdReleasedEarly
+        /// A promotion ignores writes whose outcome is unknown.
+        case unknownOutcomeIgnored
+        /// A promotion ignores direct writes.
+        case directWritesIgnored
+
         // Set before a run begins, in a process that runs nothing else.
         package nonisolated(unsafe) static var planted: StandbyBug?
 
         package var isPlanted: Bool { Self.planted == self }
+        package var needsForwarding: Bool {
+            Self.allCases.drop { $0 != .revisionNotAwaited }.contains(self)
+        }
     }
 #endif

@@ -48,8 +48,12 @@ package struct StandbyCommand: Sendable {
         case largestWrite(bytes: Int64, puts: Int64)
         case passBarrier(UInt64)
         case stop(reason: String, sourceRevision: Int64)
+        /// A successful `forward` turns forwarding on, and a successful `cutOver` promotes.
         case finishTask(StandbyTask)
         case strayWrite(revision: Int64)
+        case directWrites(DirectWrites)
+        /// Makes all members hold new writes until the task has finished.
+        case hold(task: UInt64)
     }
 
     let change: Change

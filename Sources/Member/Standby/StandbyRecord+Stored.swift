@@ -60,6 +60,7 @@ extension StandbyRecord {
             ? "it was demoted for a switch to another cluster"
             : "it is a standby of \(source)"
                 + (phase == .stopped ? ", and has stopped following it" : "")
+                + (forwards ? ", and forwards only keys and leases: make this change there" : "")
         return RPCStatus(EtcdError.readOnly.code, "\(EtcdError.readOnly.rawValue): \(reason)")
     }
 
@@ -71,5 +72,12 @@ extension StandbyRecord {
     mutating func enter(_ phase: Phase) {
         (self.phase, epoch, stopReason) = (phase, epoch + 1, "")
         (unreachableTerm, volunteer) = (0, 0)
+    }
+}
+
+extension StandbyTask {
+    /// Whether this is the result of a successful task with the action.
+    package func hasSucceeded(_ action: StandbyRequest.Action) -> Bool {
+        request.action == action && refusal.isEmpty
     }
 }

@@ -100,6 +100,7 @@ package final class Executor {
     var clusterView: () -> ClusterView = { ClusterView() }
     var compaction: CompactionMark
     var standby: StandbyRecord
+    var relayReports: RelayReports?
     /// Returns whether any of these members is low on disk space, which pauses a format downgrade.
     var isAnyDiskNearlyFull: ([MemberRow]) -> Bool = { _ in false }
     var batch = OpenBatch.none

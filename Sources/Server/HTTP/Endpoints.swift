@@ -425,6 +425,9 @@ extension RequestRouter {
         if linearizable, context.status.access == .incomplete {
             return report(EtcdError.standbyIncomplete.rawValue)
         }
+        if linearizable, context.status.cannotForward {
+            return report("this standby cannot forward to its source")
+        }
         // A single-node cluster can still read while its disk is stalled, but its writes are timing out.
         if linearizable, let oldest = context.status.oldestSave,
             context.environment.now.since(oldest) >= context.limits.requestTimeoutMilliseconds

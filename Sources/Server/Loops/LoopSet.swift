@@ -40,6 +40,8 @@ struct ServiceDependencies: Sendable {
     let v2Hint: RateLimitedWarning
     /// Nil if API v2 is disabled.
     let v2: V2Statistics?
+    /// Nil unless the member is configured as a standby.
+    let relay: RelayThread?
     /// Nil if the discovery service is disabled.
     let discovery: V2Statistics?
 }
@@ -75,6 +77,7 @@ final class LoopServices {
         context.reporter = { [reporter = dependencies.reporter] done in
             reporter.collect(on: loop) { done(ClusterReport(reports: $0).encoded()) }
         }
+        context.relay = dependencies.relay?.sender(on: loop)
         context.bundle = { [observer = dependencies.reporter.observer] in
             observer.bundle().encoded()
         }

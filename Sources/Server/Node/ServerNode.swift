@@ -263,9 +263,10 @@ final class ServerNode {
             if status.hasFailed { peers.stop() }
             initialMemberCheck?.stop()
             backups?.stop()
-            standby?.stop()
             statefulSet?.stop()
             portOpener.stop(awaitsCalls: !restarts)
+            // Forwarded writes need it until they have ended.
+            standby?.stop()
         case .endTurns:
             replicaLoop.stop()
             clusterFiles?.stop()
@@ -468,7 +469,7 @@ final class ServerNode {
             reporter: ClusterReporter(observer, peers: peers),
             servesStatusPage: configuration.servesStatusPage,
             v2Hint: RateLimitedWarning(logger, seconds: 3600),
-            v2: metrics.v2,
+            v2: metrics.v2, relay: standby?.relay,
             discovery: configuration.enableDiscoveryService ? V2Statistics() : nil)
     }
 }

@@ -94,7 +94,7 @@ extension StandbySettings {
         }
     }
 
-    fileprivate func target(_ url: EndpointURL) -> ClientTarget {
+    func target(_ url: EndpointURL) -> ClientTarget {
         ClientTarget(
             host: url.host, port: url.scheme.isUnix ? nil : url.port,
             tls: url.scheme.isSecure ? tls : nil)

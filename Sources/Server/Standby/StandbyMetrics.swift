@@ -16,9 +16,12 @@ final class StandbyMetrics: Sendable {
         var changeSecond: Int64 = 0
         /// Nil unless this member leads.
         var progress: StandbyProgress?
+        var relay = RelayState.empty
     }
 
     let state = Mutex(State())
+    let forwarded = Atomic<UInt64>(0)
+    let unknownOutcomes = Atomic<UInt64>(0)
     private let started = MonotonicClock.now
 
     init(_ registry: inout MetricRegistry) {
@@ -66,6 +69,30 @@ final class StandbyMetrics: Sendable {
         ) { report, _ in
             report.record.strayRevision > 0 ? 1 : 0
         }
+        registerForwarding(in: &registry)
+    }
+
+    private func registerForwarding(in registry: inout MetricRegistry) {
+        registry.gauge(
+            "martlet_standby_forwarding",
+            "0 unless a standby forwards writes; then 1, or 2 while this member cannot."
+        ).bind { [weak self] in
+            self?.state.withLock { !$0.record.forwards ? 0 : $0.relay.failure.isEmpty ? 1 : 2 } ?? 0
+        }
+        registry.gauge(
+            "martlet_standby_direct_write_timestamp_seconds",
+            "When a standby that forwards last noticed a write that bypassed it; 0 if it never did."
+        ).bind { [weak self] in
+            self?.state.withLock { Double($0.record.forwarding.directWrites.second) } ?? 0
+        }
+        registry.counter(
+            "martlet_standby_forwarded_requests_total",
+            "Requests that this member has sent to the source for its clients."
+        ).bind { [weak self] in self?.forwarded.load(ordering: .relaxed) ?? 0 }
+        registry.counter(
+            "martlet_standby_unknown_outcomes_total",
+            "Forwarded writes that failed, although the source may have executed them."
+        ).bind { [weak self] in self?.unknownOutcomes.load(ordering: .relaxed) ?? 0 }
     }
 
     /// Computed when asked, so that the lag keeps growing while the thread is blocked.
@@ -73,11 +100,14 @@ final class StandbyMetrics: Sendable {
         let state = state.withLock { $0 }
         return .with { report in
             report.record = state.record
-            // A task's refusal may name a lease, and reports need no login.
-            report.record.task = .empty
+            // A task's refusal may name a lease or a key, and reports need no login.
+            (report.record.task, report.record.forwarding.directWrites.keys) = (.empty, [])
+            report.relay = state.relay
             report.isReplaced = state.progress?.isReplaced == true
             guard let progress = state.progress, state.record.phase.isReadOnly else { return }
-            report.failure = progress.failure
+            (report.failure, report.unreportedMember) = (
+                progress.failure, progress.unreportedMember
+            )
             report.sourceRevision = progress.sourceRevision
             // A new leader knows only when the last change arrived, which is an upper bound.
             report.lagMilliseconds =

@@ -29,6 +29,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private let reader: LoopStore
     private let stopping = StopSignal()
     private let ended = StopSignal()
+    /// Nil unless the member is configured as a standby.
+    let relay: RelayThread?
     private var thread: SystemThread?
     private var follower: SourceFollower?
     private var scout: SourceScout?
@@ -58,11 +60,16 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         (options.quotaBytes, options.requestBytesMax, options.operationsMax) = (
             configuration.quotaBackendBytes, configuration.requestBytesMax, configuration.maxTxnOps
         )
+        options.misconfiguration = configuration.forwardingMisconfiguration
         self.options = options
+        relay =
+            configuration.standby.isOn
+            ? RelayThread(options, inbox: inbox, metrics: metrics.standby, logger: logger) : nil
         reader = LoopStore(pages: pages) { _ in }
     }
 
     func start() {
+        relay?.start(as: identity, pages: pages)
         thread = SystemThread { [self] in
             while stopping.pause(until: step() * 1_000_000 + MonotonicClock.nanoseconds) {}
             (follower, scout) = (nil, nil)
@@ -73,6 +80,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     /// Abandons the thread if it is blocked, as in a DNS lookup.
     func stop() {
         stopping.trigger()
+        relay?.stop()
         guard let thread = thread.take(),
             !ended.pause(until: MonotonicClock.nanoseconds + 1_000_000_000)
         else { return }
@@ -131,6 +139,11 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
                     ($0.record, $0.revision, $0.changeSecond) = (stored, view.revision, second)
                 }
                 if stored.phase != record?.phase { log(stored, revision: view.revision) }
+                if stored.forwards != (record?.forwards ?? false), stored.phase == .following {
+                    logger.info(
+                        stored.forwards
+                            ? "forwarding writes to the source" : "stopped forwarding writes")
+                }
                 (record, readIndex) = (stored, index)
             }
         } catch {

@@ -22,7 +22,7 @@ final class KVService {
     init(
         _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
         _ reads: LongReads,
-        _ leaderRequirement: LeaderRequirement
+        _ leaderRequirement: LeaderRequirement, _ barrier: SourceBarrier
     ) {
         (self.context, self.replicaClient, self.auth, self.reads) = (
             context, replicaClient, auth, reads
@@ -30,13 +30,10 @@ final class KVService {
         self.leaderRequirement = leaderRequirement
         txns = ReadTxns(context, replicaClient, auth)
         pacer = reads.pacer
-        barrier = SourceBarrier(context, replicaClient)
+        self.barrier = barrier
     }
 
-    func abandon() {
-        txns.abandon()
-        barrier.abandon()
-    }
+    func abandon() { txns.abandon() }
 
     var handlers: [Method: MethodHandler] {
         [

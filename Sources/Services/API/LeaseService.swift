@@ -88,12 +88,14 @@ final class LeaseService {
 }
 
 extension LongReads {
-    /// Builds the lease list from local state; returns nil on the leader, which asks its replica instead.
+    /// Builds the lease list from local state; returns nil if the leader, or a standby's source, has to.
     ///
     /// Only the leader's replica knows the exact order of expiry. A follower sorts by the last persisted remaining TTL,
     /// which is good enough because etcd's followers guarantee no order.
     func leaseList(_ reader: LoopReader) throws(StorageError) -> [UInt8]? {
-        guard context.status.leader != context.identity.member else { return nil }
+        guard context.status.leader != context.identity.member,
+            try !StandbyRecord(storedOn: reader.keys.connection).forwards
+        else { return nil }
         let leases = try LeaseTable(connection: reader.keys.connection).all()
         let sorted = leases.sorted { ($0.remaining, $0.id) < ($1.remaining, $1.id) }
         var writer = ProtoWriter()

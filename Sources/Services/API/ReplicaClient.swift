@@ -12,6 +12,8 @@ package final class ReplicaClient {
     private let auth: LoopAuth
     /// Releases a call's work when the server ends the call; the transport reports only cancellations by clients.
     var onFailure: (any ServiceCall, CallWork) -> Void = { _, _ in }
+    /// Takes the writes while a standby forwards them.
+    weak var relayClient: RelayClient?
     private var table: CallTable
     private var reads: ReadBatcher
     /// The memory charged for the calls in `table` and `reads`, which stay there even if their clients cancel.
@@ -135,6 +137,10 @@ package final class ReplicaClient {
         let isLightlyLoaded = load?.isLightlyLoaded ?? false
         let isBurst = body.isKeepAlive && call.load?.isKeepAliveBurst ?? false
         if !kind.isHighPriority { try admitWaiting(call) }
+        let relayClient = try context.status.access == .readOnly ? relayClient?.taking(body) : nil
+        var purpose = purpose
+        // The source has removed its rows when it responds, and this member's follow later.
+        if relayClient != nil, case .compaction = purpose { purpose = .unary }
         let ticket = table.insert(
             call, purpose, deadline: requestDeadline,
             leaderlessPeriod: context.status.leaderlessPeriod,
@@ -149,7 +155,11 @@ package final class ReplicaClient {
         let expires = context.environment.now.advanced(
             milliseconds: context.limits.requestTimeoutMilliseconds * 15 / 16)
         request.expires = min(expires, call.expires ?? expires)
-        context.environment.submit(request)
+        if let relayClient {
+            relayClient.forward(request, for: call, ticket: ticket)
+        } else {
+            context.environment.submit(request)
+        }
         chargeWaiting()
         scheduleSweep()
     }

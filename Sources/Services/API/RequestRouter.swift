@@ -13,6 +13,8 @@ package final class RequestRouter {
     package let replicaClient: ReplicaClient
     package let reads: LongReads
     private let pacer: ReadPacer
+    private let barrier: SourceBarrier
+    private var relayClient: RelayClient?
     private let keys: KVService
     private let watches: WatchService
     private let leases: LeaseService
@@ -42,12 +44,17 @@ package final class RequestRouter {
         pacer = ReadPacer(context, replicaClient)
         reads = LongReads(context, replicaClient, auth, pacer)
         leaderRequirement = LeaderRequirement(context, replicaClient, hub)
-        keys = KVService(context, replicaClient, auth, reads, leaderRequirement)
+        barrier = SourceBarrier(context, replicaClient)
+        keys = KVService(context, replicaClient, auth, reads, leaderRequirement, barrier)
         watches = WatchService(context, replicaClient, auth, hub)
         leases = LeaseService(context, replicaClient, auth, reads)
         logins = LoginService(context, replicaClient, auth)
         users = AuthService(context, replicaClient, auth, pacer)
         queries = QueryService(context, replicaClient, auth)
+        relayClient = RelayClient(context, replicaClient, auth, barrier) { [weak self] in
+            self?.take($0)
+        }
+        replicaClient.relayClient = relayClient
         replicaClient.onFailure = { [weak self] call, work in
             self?.waiting.forget(call)
             self?.cancel(work)
@@ -63,6 +70,7 @@ package final class RequestRouter {
         pacer.abandon()
         reads.abandon()
         keys.abandon()
+        barrier.abandon()
         logins.abandon()
         leaderRequirement.abandon()
         waiting = WaitingCalls()
@@ -203,7 +211,9 @@ package final class RequestRouter {
         case .stalled:
             leaderRequirement.endWatches()
             v2.endAll()
-        case .published: v2.published()
+        case .published:
+            barrier.waiters.published()
+            v2.published()
         case .response(let ticket, let bytes):
             guard let (call, purpose) = replicaClient.take(ticket) else { return }
             take(bytes, for: call, purpose)

@@ -26,6 +26,24 @@ package struct StandbySettings: Sendable, Equatable {
     package var source: String { endpoints.map(\.description).joined(separator: ",") }
 }
 
+extension Configuration {
+    /// Why forwarding would open the source to clients that it refuses itself; empty if it would not.
+    package var forwardingMisconfiguration: String {
+        guard standby.isOn else { return "it lacks --martlet-standby-of" }
+        guard !standby.certFile.isEmpty, standby.endpoints.contains(where: \.scheme.isSecure) else {
+            return ""
+        }
+        guard
+            let open = clientListeners.first(where: {
+                !requiresClientCertificate || !$0.url.scheme.isSecure
+            })
+        else { return "" }
+        return
+            "it presents a certificate to the source, but \(open.url) requires none: use only https "
+            + "client URLs, with --client-cert-auth and --trusted-ca-file"
+    }
+}
+
 extension FlagTable {
     /// The certificates come first, because they decide the scheme of an endpoint that has none.
     static let standby: [Flag] = [

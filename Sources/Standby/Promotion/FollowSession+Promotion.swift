@@ -7,7 +7,7 @@ internal import Storage
 
 extension FollowSession {
     /// A comparison this recent proves equality together with the events after it, each of which was checked.
-    private static let comparisonAgeSecondsMax: Int64 = 600
+    static let comparisonAgeSecondsMax: Int64 = 600
     /// A comparison this fast is repeated during the outage anyway.
     private static let fastComparisonMilliseconds: UInt64 = 500
     /// How long expiring leases may prolong the final checks.
@@ -28,6 +28,7 @@ extension FollowSession {
                 "the source has a CORRUPT alarm, so the standby may have copied a corrupt member")
         }
         task.warnings = limitWarnings(status)
+        if store.record.forwards { return try checkEvidence(task) }
         comparison.restart(for: task)
         if task.request.action == .prepare { return try prepare(task, isFenced: phase == .demoted) }
         guard phase == .demoted else {
@@ -106,7 +107,7 @@ extension FollowSession {
         if let put = changes.first(where: \.record.isLive)?.record.revision.main, put > start {
             return put
         }
-        return try source.write(after: start, through: header, for: store)
+        return try source.write(after: start, through: header)
     }
 
     /// Compares without pauses, now that the source has no clients; gives up soon if the last comparison is recent.

@@ -12,12 +12,12 @@ extension SourceClient {
     private static let keysPerScan = 500
 
     /// Returns a revision after `start` that a client wrote; nil if only leases ended up to `header`'s revision.
-    func write(after start: Int64, through header: ResponseHeader, for store: StandbyStore)
+    func write(after start: Int64, through header: ResponseHeader)
         throws(StandbyFailure) -> Int64?
     {
         guard start < header.revision else { return nil }
         guard header.revision - start <= EventStream.backlogRevisionsMax else {
-            return try survivingWrite(after: start, for: store)
+            return try survivingWrite(after: start)
         }
         let events = try EventStream(after: start, of: header.clusterID, from: self, for: store)
         do throws(StandbyFailure) {
@@ -38,14 +38,14 @@ extension SourceClient {
             }
             return nil
         } catch  where events.compactRevision > 0 || error == .tooLarge {
-            return try survivingWrite(after: start, for: store)
+            return try survivingWrite(after: start)
         }
     }
 
     /// Of the writes that a watch cannot supply, only the keys that still exist can be found.
     ///
     /// etcd loads all values of a range that is filtered by revision, so the standby's own keys divide it into pages.
-    private func survivingWrite(after start: Int64, for store: StandbyStore) throws(StandbyFailure)
+    private func survivingWrite(after start: Int64) throws(StandbyFailure)
         -> Int64?
     {
         var next: Bytes? = [0]

@@ -98,7 +98,9 @@ final class EventStream {
         guard response.header.clusterID == clusterID else {
             throw .failed("the endpoint leads to several clusters")
         }
-        if response.header.revision - last > 2 * Self.backlogRevisionsMax, case .success = state {
+        if response.header.revision - last > 2
+            * max(Self.backlogRevisionsMax, store.backlogRevisionsMax), case .success = state
+        {
             state = .failure(.failed("the watch has fallen behind the source"))
         }
         for event in response.events {

@@ -24,8 +24,11 @@ final class SourceClient {
     private static let watchdogMilliseconds: (interval: UInt64, timeout: UInt64) = (500, 2000)
     private static let leasesPerPipeline = 100
 
+    /// A linearizable read that returns only the header.
+    static let probe = RangeRequest.with { ($0.key, $0.countOnly) = ([0], true) }.encoded()
+
     let endpoint: EndpointURL
-    private unowned let store: StandbyStore
+    unowned let store: StandbyStore
     private let connection: any SourceConnection
     private var token = ""
 
@@ -36,7 +39,7 @@ final class SourceClient {
     }
 
     /// Another connection with the same login.
-    private init(beside other: SourceClient) throws(StandbyFailure) {
+    init(beside other: SourceClient) throws(StandbyFailure) {
         (endpoint, store, token) = (other.endpoint, other.store, other.token)
         connection = try store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
     }
@@ -90,10 +93,14 @@ final class SourceClient {
         return try Self.decode(message)
     }
 
-    private func next(within milliseconds: UInt64) throws(StandbyFailure) -> [UInt8]? {
+    private func next(
+        within milliseconds: UInt64, meanwhile: () throws(StandbyFailure) -> Void = {}
+    ) throws(StandbyFailure) -> [UInt8]? {
         let deadline = host.now.advanced(milliseconds: milliseconds)
         while try !connection.wait(milliseconds: Self.sliceMilliseconds) {
             store.watch?.drain()
+            try meanwhile()
+            try store.checkHoldDeadline()
             guard host.now < deadline else {
                 throw .failed(
                     "no response within \(milliseconds / 1000) s: the member hangs, or has no quorum"
@@ -116,9 +123,8 @@ final class SourceClient {
 
     /// The source's cluster ID and current revision, confirmed by its quorum.
     func header() throws(StandbyFailure) -> ResponseHeader {
-        let probe = RangeRequest.with { ($0.key, $0.countOnly) = ([0], true) }
         do throws(StandbyFailure) {
-            return (try call(.range, probe.encoded()) as ReceivedHeaderResponse).header
+            return (try call(.range, Self.probe) as ReceivedHeaderResponse).header
         } catch .refused(let status) where status.isAny(of: .readOnly) {
             let response: StandbyResponse = try call(.standby)
             guard response.record.phase == .demoted else { throw .refused(status) }
@@ -190,7 +196,9 @@ final class SourceClient {
     }
 
     /// Downloads a snapshot into a temporary file.
-    func snapshot() throws(StandbyFailure) -> SourceSnapshot {
+    func snapshot(meanwhile: () throws(StandbyFailure) -> Void = {}) throws(StandbyFailure)
+        -> SourceSnapshot
+    {
         let spool = try spooling { () throws(CommandError) in
             try SourceSnapshot.Spool(beside: store.options.spoolPath)
         }
@@ -201,7 +209,8 @@ final class SourceClient {
         var timeout = Self.scanMilliseconds
         var (due, unpaced) = (host.now, UInt64(0))
         var watchdog: (client: SourceClient?, last: Tick) = (nil, host.now)
-        while let message = try next(within: timeout) {
+        while let message = try next(within: timeout, meanwhile: meanwhile) {
+            try meanwhile()
             let part: SnapshotPart = try Self.decode(message)
             try spooling { () throws(CommandError) in try spool.add(part) }
             timeout = 5 * Self.callMilliseconds
@@ -218,7 +227,10 @@ final class SourceClient {
             }
             unpaced += UInt64(part.blob.count)
             guard unpaced >= 8 * Self.snapshotBytesPerMillisecondMax else { continue }
-            due = due.advanced(milliseconds: unpaced / Self.snapshotBytesPerMillisecondMax)
+            // Forwarded writes wait for a download, or for the users in it.
+            if !store.record.forwards {
+                due = due.advanced(milliseconds: unpaced / Self.snapshotBytesPerMillisecondMax)
+            }
             try store.pause(milliseconds: due.since(host.now))
             (due, unpaced) = (max(due, host.now), unpaced % Self.snapshotBytesPerMillisecondMax)
         }

@@ -12,8 +12,9 @@ struct SourceEndpoints {
 
     init(_ store: StandbyStore) { self.store = store }
 
-    private var all: [EndpointURL] {
-        let (settings, record) = (store.options.settings, store.record)
+    private var all: [EndpointURL] { Self.all(store.options.settings, store.record) }
+
+    static func all(_ settings: StandbySettings, _ record: StandbyRecord) -> [EndpointURL] {
         // Members that were discovered through other flags may belong to another source.
         guard settings.discoversMembers, record.source == settings.source
         else { return settings.endpoints }
@@ -58,7 +59,7 @@ struct SourceEndpoints {
 
 extension SourceClient {
     /// Stores the client URLs of the source's voters, if they have changed.
-    func discoverMembers(for store: StandbyStore) throws(StandbyFailure) {
+    func discoverMembers() throws(StandbyFailure) {
         let list: SourceMembers = try call(.memberList)
         // grpc-proxy lists itself, without a header.
         guard list.header.clusterID == store.record.sourceClusterID else { return }

@@ -3,6 +3,7 @@
 //
 // The reads share a numbered barrier, which goes through the log. The leader sees it, then asks the source for its
 // revision, and records the number once it has applied that revision. A read shares only a barrier sent after it came.
+// While the standby forwards writes, the member asks the source itself, which saves both log entries.
 
 internal import Calls
 internal import Etcd
@@ -20,15 +21,20 @@ final class SourceBarrier {
 
     private let context: ServiceContext
     private let replicaClient: ReplicaClient
+    let waiters: RevisionWaiters
     /// The reads of the barrier in flight, and those that wait for the next one.
     private var current: [Read] = []
     private var next: [Read] = []
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
         (self.context, self.replicaClient) = (context, replicaClient)
+        waiters = RevisionWaiters(context)
     }
 
-    func abandon() { (current, next) = ([], []) }
+    func abandon() {
+        (current, next) = ([], [])
+        waiters.abandon()
+    }
 
     /// Runs a read that has its read index: at once on a primary, and after a barrier on a standby.
     func run(_ call: any ServiceCall, _ read: @escaping ReadPacer.Read) throws(CallFailure) {
@@ -42,6 +48,35 @@ final class SourceBarrier {
     private func sendIfIdle() {
         guard current.isEmpty, !next.isEmpty else { return }
         swap(&current, &next)
+        do throws(CallFailure) {
+            try context.forwardsWrites() ? askSource() : askLeader()
+        } catch {
+            finish(error.status)
+        }
+    }
+
+    private func askSource() {
+        let deadline = context.environment.now.advanced(
+            milliseconds: context.limits.requestTimeoutMilliseconds)
+        let probe = RelayRequest(method: .range, message: [], deadline: deadline, users: nil)
+        context.relay?(probe) { [self] outcome in
+            switch outcome {
+            case .notForwarded, .usersChanged: askLeader()
+            case .failure(let status): finish(status)
+            case .response(_, let revision, let epoch):
+                let reads = exchange(&current, with: [])
+                // After a promotion, the source's later revisions do not count.
+                waiters.wait(for: revision, epoch: epoch, until: deadline) { [self] outcome in
+                    run(
+                        reads,
+                        unless: outcome == .missing ? EtcdError.timeoutAppliedIndex.status : nil)
+                }
+                sendIfIdle()
+            }
+        }
+    }
+
+    private func askLeader() {
         let call = InternalCall { [self] status, message in
             guard let response = message.flatMap(StandbyResponse.init(valid:)) else {
                 return finish(status)
@@ -82,13 +117,16 @@ final class SourceBarrier {
 
     /// Runs the reads of the current barrier, or fails them.
     private func finish(_ failure: RPCStatus?) {
-        for read in current {
+        run(exchange(&current, with: []), unless: failure)
+        sendIfIdle()
+    }
+
+    private func run(_ reads: [Read], unless failure: RPCStatus?) {
+        for read in reads {
             context.environment.step { [replicaClient] in
                 guard let failure else { return replicaClient.attemptIfOpen(read.call, read.run) }
                 replicaClient.end(read.call, failure)
             }
         }
-        current = []
-        sendIfIdle()
     }
 }

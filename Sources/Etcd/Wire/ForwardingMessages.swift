@@ -1,0 +1,121 @@
+// ForwardingMessages.swift: the replicated state of a standby that forwards writes, and its members' reports.
+// Belongs here: fields and their encoding. Never here: what they prove (Standby/Forwarding).
+
+/// The part of a `StandbyRecord` that forwarding needs; empty while forwarding is off.
+package struct ForwardingRecord: FieldMessage, Hashable {
+    /// The age of the standby's copy of the source's users at which members stop forwarding.
+    package static let usersAgeSecondsMax: Int64 = 60
+
+    package var isOn = false
+    /// The number of the last task for which members had to hold new writes.
+    package var hold: UInt64 = 0
+    package var directWrites = DirectWrites.empty
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &isOn)
+        try fields.field(2, &hold)
+        try fields.field(3, &directWrites)
+    }
+}
+
+/// What is known of the writes that reached the source without passing through the standby.
+package struct DirectWrites: FieldMessage, Hashable {
+    /// The Unix time since which no revision has escaped attribution.
+    package var observedSecond: Int64 = 0
+    /// The last direct write: its revision, the Unix time at which it was noticed, and its first keys as text.
+    package var revision: Int64 = 0
+    package var second: Int64 = 0
+    package var keys: [String] = []
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &observedSecond)
+        try fields.field(2, &revision)
+        try fields.field(3, &second)
+        try fields.field(4, &keys)
+    }
+}
+
+/// What one member has forwarded since its last report; a lost report shows as a gap before `after`.
+package struct RelayReport: FieldMessage, Hashable {
+    package var member: UInt64 = 0
+    /// Of the revisions after `after` and up to `through`, this member's requests have caused exactly `revisions`.
+    package var after: Int64 = 0
+    package var through: Int64 = 0
+    package var revisions = IntegerList.empty
+    /// The leases that it has granted or renewed.
+    package var leases = IntegerList.empty
+    /// The time since it last gave up on a write whose outcome is unknown, or since its process started.
+    package var certainMilliseconds: UInt64 = 0
+    /// The task for which it holds new writes, if all earlier ones have ended and are reported; otherwise 0.
+    package var hold: UInt64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &member)
+        try fields.field(2, &after)
+        try fields.field(3, &through)
+        try fields.field(4, &revisions)
+        try fields.field(5, &leases)
+        try fields.field(6, &certainMilliseconds)
+        try fields.field(7, &hold)
+    }
+}
+
+/// A message whose only field is a repeated integer.
+package struct IntegerList: WireMessage, Hashable {
+    package var values: [Int64] = []
+
+    package static var empty: Self { Self() }
+
+    package func encode(into writer: inout ProtoWriter) {
+        for value in values { writer.int64(1, value, keepsDefault: true) }
+    }
+
+    package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            try field.number == 1 ? values.append(reader.int64(field)) : reader.skip(field)
+        }
+    }
+}
+
+/// Whether one member can forward, for `martlet forward` and `martlet status`.
+package struct RelayState: FieldMessage {
+    /// Why its settings do not allow forwarding; empty if they do.
+    package var misconfiguration = ""
+    /// Why it cannot forward now, although forwarding is on; empty if it can.
+    package var failure = ""
+    /// Whether it would forward a write now.
+    package var isReady = false
+    /// Whether its client ports verify certificates.
+    package var verifiesCertificates = false
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &misconfiguration)
+        try fields.field(2, &failure)
+        try fields.field(3, &verifiesCertificates)
+        try fields.field(4, &isReady)
+    }
+}
+
+extension StandbyRecord {
+    /// Whether members send their clients' writes to the source.
+    package var forwards: Bool { phase == .following && forwarding.isOn }
+
+    /// Whether a promotion may still commit, so that members must hold new writes.
+    ///
+    /// - Parameter term: the Raft term of this state, or of an older one; a later leader never finishes the task.
+    package func holdsWrites(inTerm term: UInt64) -> Bool {
+        forwards && forwarding.hold == task.number && !task.isFinished && term <= task.term
+    }
+}
