@@ -53,11 +53,12 @@ extension StandbySimulation {
 
     /// Repeats a request, as an operator would, until it has a result.
     @discardableResult
-    private func command(_ action: StandbyRequest.Action) throws -> StandbyRecord {
+    func command(_ action: StandbyRequest.Action) throws -> StandbyRecord {
         if action == .promote { try command(.check) }
         let request = StandbyRequest.with {
             ($0.action, $0.quietMilliseconds, $0.renewalSeconds, $0.bump) = (action, 6000, 1, 1000)
-            $0.derivesQuietPeriod = true
+            $0.derivesQuietPeriod = clients == nil
+            if clients != nil { $0.quietMilliseconds = 3000 }
         }
         for _ in 0..<100 {
             let call = standby.call(.standby, request, on: random(3))

@@ -36,6 +36,9 @@ final class StandbySimulation: StandbyHost {
     /// The keys at each revision of the history that the standby may have; the source adds to it while `isTrusted`.
     var history: [Int64: [String: ModelKey]] = [:]
     var isTrusted = true
+    /// The clients on both sides, while the standby forwards.
+    var clients: ForwardingClients?
+    var faultsUnderHold = 0
     private(set) var now = Tick(milliseconds: 10_000)
     private(set) var servedReads = 0
     private(set) var kills = 0
@@ -115,7 +118,7 @@ final class StandbySimulation: StandbyHost {
         }
     }
 
-    private var options: StandbyOptions {
+    var options: StandbyOptions {
         var settings = StandbySettings()
         settings.endpoints = (0..<3).map { EndpointURL(scheme: .http, host: "source", port: $0) }
         settings.compareInterval = .seconds(8)
@@ -141,6 +144,8 @@ final class StandbySimulation: StandbyHost {
                     .work = .none
             }
             if faults.source, random(150) == 0 { try injectFault(into: source) }
+            try clients?.tick()
+            try injectFaultUnderHold()
             try checkKeys()
             try checkReads()
         } catch {
@@ -150,15 +155,18 @@ final class StandbySimulation: StandbyHost {
 
     /// Called before each call and each command of the follower, and after each command was sent.
     func passStep() {
-        guard faults.standby, scoutingMember == nil, random(70) == 0 else { return }
         do {
+            // Without this, the follower's steps take no time, and no write could fall between them.
+            if clients != nil, try isHolding() { tick() }
+            try injectFaultUnderHold()
+            guard faults.standby, scoutingMember == nil, random(70) == 0 else { return }
             try injectFault(into: standby)
         } catch {
             failure = error
         }
     }
 
-    private func injectFault(into site: SimulatedSite) throws {
+    func injectFault(into site: SimulatedSite) throws {
         let member = random(3) == 0 ? random(3) : site.world.leader ?? 0
         guard random(3) > 0 else { return site.isolate(member, milliseconds: 2000) }
         kills += 1

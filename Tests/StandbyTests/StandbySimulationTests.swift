@@ -35,7 +35,43 @@ import Testing
         #expect(try Self.run(seed: seeds.lowerBound) == runs[0], "a seed must repeat its run")
     }
 
+    /// Returns the run's final time, the responses that clients got, and the kills.
+    @discardableResult
+    private static func runForwarding(seed: UInt64) throws -> [Int] {
+        let simulation = try StandbySimulation(seed: seed)
+        do {
+            try simulation.runForwarding(accident: seed % StandbySimulation.forwardingAccidentCount)
+        } catch {
+            throw ModelFailure("seed \(seed): \(error)")
+        }
+        return [
+            Int(simulation.now.milliseconds), simulation.clients?.responseCount ?? 0,
+            simulation.kills,
+        ]
+    }
+
+    @Test("standby: with forwarding, clients on both sides see one store, also through a promotion")
+    func forwarding() throws {
+        let seeds = modelSeeds(default: 4...7)
+        let runs = try seeds.map(Self.runForwarding)
+        let (responses, kills) = (runs.map { $0[1] }.reduce(0, +), runs.map { $0[2] }.reduce(0, +))
+        Console.warn(
+            "forwarding simulation: \(seeds.count) seeds, \(responses) responses, \(kills) kills")
+        #expect(responses >= 100 * seeds.count && kills >= seeds.count)
+        #expect(
+            try Self.runForwarding(seed: seeds.lowerBound) == runs[0], "a seed must repeat its run")
+    }
+
     #if SIMULATION
+        /// A bug that needs a certain accident is first sought with a seed that has it.
+        private static let firstSeeds: [StandbyBug: UInt64] = [
+            .ancestryUnchecked: 2, .replacedWithoutBackup: 3, .volunteerIgnored: 5,
+            .barrierPassedEarly: 3,
+            .leasesNotRestarted: 3, .openWritesIgnored: 5, .holdReleasedEarly: 5,
+            .unknownOutcomeIgnored: 6,
+            .directWritesIgnored: 5,
+        ]
+
         @Test(
             "standby: the simulation finds each planted bug",
             .enabled(if: getenv("MARTLET_PLANT") != nil, "a planted bug affects the whole process"))
@@ -44,7 +80,10 @@ import Testing
             for bug in StandbyBug.allCases {
                 StandbyBug.planted = bug
                 let error = #expect(throws: ModelFailure.self, "\(bug) is not found") {
-                    for seed: UInt64 in 1...8 { try Self.run(seed: seed) }
+                    let first = Self.firstSeeds[bug] ?? (bug.needsForwarding ? 4 : 1)
+                    for seed in first..<first + 8 {
+                        _ = try (bug.needsForwarding ? Self.runForwarding : Self.run)(seed)
+                    }
                 }
                 Console.warn("standby simulation: \(bug): \(error?.description.prefix(100) ?? "")")
             }
