@@ -93,10 +93,12 @@ tests:
           - {labels: '{alertname="MartletStandbyNotCompared", job="late"}', value: 1}
           - {labels: '{alertname="MartletStandbyStopped", job="restored"}', value: 1}
           - {labels: '{alertname="MartletStandbySplitBrain", job="promoted"}', value: 1}
-  - name: one site stays demoted, one is demoted during a switch, and two standbys have gaps of different ages
+  - name: one site stays demoted, one is demoted during a switch, two standbys have gaps, and two cannot forward
     interval: 1m
     input_series:
       - {series: 'martlet_standby_phase{job="stuck"}', values: 5x90}
+      - {series: 'martlet_standby_forwarding{job="blocked"}', values: 1x70 2x20}
+      - {series: 'martlet_standby_forwarding{job="reconnecting"}', values: 1x79 2}
       - {series: 'martlet_standby_phase{job="switching"}', values: 4x79 5}
       - {series: 'martlet_standby_gap_timestamp_seconds{job="recent"}', values: 0x69 4200x20}
       - {series: 'martlet_standby_gap_timestamp_seconds{job="old"}', values: 60x90}
@@ -106,6 +108,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="MartletDemoted", job="stuck"}', value: 1}
           - {labels: '{alertname="MartletStandbyGap", job="recent"}', value: 1}
+          - {labels: '{alertname="MartletStandbyNotForwarding", job="blocked"}', value: 1}
   - name: one certificate expires in ten days, another in twenty
     interval: 1m
     input_series:

@@ -152,6 +152,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the standby has copied its source again, and its history has a gap"
           advice: Run "martlet status". Remove the earlier backups unless the source was restored meanwhile.
+      - alert: MartletStandbyNotForwarding
+        expr: martlet_standby_forwarding == 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: the standby cannot forward its clients' writes to its source"
+          advice: Run "martlet status". Correct the cause, or point the clients at the source.
       - alert: MartletDemoted
         expr: martlet_standby_phase == 5
         for: 2m
