@@ -108,6 +108,15 @@ class Instance:
                 stderr=log, cwd=self.folder, start_new_session=True,
                 env=self.environment, **identity())
 
+    def restart_with(self, cluster: Cluster) -> None:
+        """Restarts Patroni with the members of another store. That also stops PostgreSQL, unless Patroni is paused."""
+        configuration = json.loads(self.config_path.read_text())
+        configuration["etcd3"]["hosts"] = [member.endpoint for member in cluster.members]
+        self.config_path.write_text(json.dumps(configuration, indent=1))
+        self.process.terminate()
+        self.process.wait(STATE_SECONDS)
+        self.start()
+
     @property
     def running(self) -> bool:
         return self.process is not None and self.process.poll() is None

@@ -28,7 +28,7 @@ from balancer import Balancer
 from certs import make_cluster_certificates
 from cluster import Cluster, wait_until
 from migration import martlet, refused, tool
-from postgres import NAMESPACE, PATRONIS, SCOPE, TTL, Instances
+from postgres import NAMESPACE, PATRONIS, SCOPE, TTL, Instance, Instances
 from server import HOST, is_etcd
 from test_auth_cluster import GuardedCluster, settled
 from test_takeover import become_martlet
@@ -298,6 +298,67 @@ def test_a_switch_to_a_standby_is_no_failover(tmp_path) -> None:
             assert time.time() < switched + 120, "Patroni does not accept the standby"
             guarded.insert()
             time.sleep(0.5)
+        after = primary.state()
+        assert (after["timeline"], after["postmaster_start_time"]) == (
+            before["timeline"], before["postmaster_start_time"])
+        guarded.check_rows()
+
+
+@pytest.mark.martlet
+@pytest.mark.parametrize("patroni", PATRONIS)
+def test_a_move_to_a_forwarding_standby_is_no_failover(patroni: str, tmp_path) -> None:
+    """The nodes move one at a time, the primary moves back and returns, and the standby is promoted."""
+    files = make_cluster_certificates(tmp_path, [HOST, "localhost"])
+    flags = ("--bcrypt-cost=4", "--client-cert-auth=false")
+    with Cluster(3, certificates=files, flags=flags, start=False) as source, ExitStack() as stack:
+        for member in source.members:
+            member.executable = tool("etcd-3.5")
+            member.start(wait=False)
+        source.wait_agreed()
+        guarded = Guarded(source, patroni)
+        stack.callback(guarded.close)
+        login = (f"cacert={files.ca}", f"cert={files.client.cert}", f"key={files.client.key}",
+                 f"user=root:{ROOT_PASSWORD}")
+        standby = stack.enter_context(Cluster(3, certificates=files, flags=(
+            *flags, "--martlet-anonymous-status", f"--martlet-standby-of={source.endpoints}",
+            *(f"--martlet-standby-{each}" for each in login))))
+        at = (f"--endpoints={standby.endpoints}", *(f"--{each}" for each in login))
+        promote = ("promote", "--quiet-period=5s", "--renewal-interval=2s", "--wait=25s", *at)
+        wait_until(lambda: martlet("forward", "on", "--yes", *at, status=None).returncode == 0, "forwarding")
+        postgres = guarded.postgres
+        primary, replica, held = postgres.wait_healthy(), postgres.replica(), guarded.leader_key()
+        before = primary.state()
+
+        def work(seconds: float) -> None:
+            """Until both nodes have used their stores for that long. A restart changes the leader key's lease."""
+            start = time.time()
+            while not all(instance.state().get("dcs_last_seen", 0) > start + seconds for instance in postgres.all):
+                assert guarded.leader_key()[:2] == held[:2]
+                assert time.time() < start + 120, "Patroni does not reach its store"
+                guarded.insert()
+                time.sleep(0.5)
+
+        def move(instance: Instance, store: Cluster) -> None:
+            assert "Success" in postgres.patronictl("pause", "--wait", SCOPE)
+            instance.restart_with(store)
+            wait_until(lambda: instance.state().get("pause"), f"the restart of {instance.name}")
+            assert "Success" in postgres.patronictl("resume", "--wait", SCOPE)
+            work(4)
+
+        move(replica, standby)
+        move(primary, standby)
+        move(primary, source)
+        refused(*promote, saying="not promoted.*(directly|renewing)")
+        move(primary, standby)
+        work(TTL)
+        leased = guarded.leader_key()
+        martlet(*promote)
+        guarded.cluster = standby
+        for member in source.members:
+            member.kill()
+        work(TTL + 5)
+        assert guarded.leader_key() == leased
+        assert postgres.wait_healthy() is primary
         after = primary.state()
         assert (after["timeline"], after["postmaster_start_time"]) == (
             before["timeline"], before["postmaster_start_time"])
