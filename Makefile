@@ -63,7 +63,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready conformance-tools conformance-parallel \
         conformance-timed test test-module test-file crash power-loss soak restarts \
-        statefulset upgrade patroni browser v2 standby-sim bench-standby bench-quota quota-kubernetes \
+        statefulset upgrade patroni browser v2 standby-sim bench-standby bench-forwarding bench-quota quota-kubernetes \
         recovery archive-model greedy greedy-fleets fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
         test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim races clean
@@ -132,6 +132,8 @@ help:
 	@echo '  make bench-archive   measure the cost of continuous backup, and the speed of restore and undo'
 	@echo '  make bench-standby   measure what a standby costs the clients of its etcd; follow and replace an etcd under'
 	@echo '                       a real API server (KUBE_BIN=DIR; needs root)'
+	@echo '  make bench-forwarding move three real API servers from etcd to a forwarding standby; measure its latency, and a'
+	@echo '                       rollback of 1 GB (KUBE_BIN=DIR PEER=ETCD; needs root; BENCH=--help lists the parts)'
 	@echo '  make bench-quota     measure the cost of quotas by prefix (needs valgrind; OLD=BINARY adds an older release)'
 	@echo '  make failover        compare failover time with etcd, with three members and TLS'
 	@echo '  make steady          check that an hour of steady load on three members causes no election'
@@ -381,6 +383,11 @@ bench-standby: build
 	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' $(BENCH)
 	$(PYTHON) Benchmarks/standby_impact.py --martlet $(MARTLET) \
 	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' $(IMPACT)
+
+bench-forwarding: build
+	Tests/Conformance/tools.sh --etcd
+	$(PYTHON) Benchmarks/forwarding.py --martlet $(MARTLET) --kube-bin '$(KUBE_BIN)' \
+	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' --etcdctl '$(MARTLET_TOOLS)/bin/etcdctl-3.5' $(BENCH)
 
 bench-quota: build
 	Tests/Conformance/tools.sh

@@ -314,8 +314,8 @@ def large(n: int, version: int) -> Object:
 class Player:
     """Runs tasks on schedule, each step in its own thread, and records their requests."""
 
-    def __init__(self, work: Path, threads: int = 96) -> None:
-        self.tls = ssl.create_default_context(cafile=work / "ca.crt")
+    def __init__(self, work: Path, threads: int = 96, port: int = API_PORT) -> None:
+        self.tls, self.port = ssl.create_default_context(cafile=work / "ca.crt"), port
         self.order, self.changed, self.running = itertools.count(), threading.Condition(), 0
         self.due: list[tuple[float, int, Task]] = []
         self.records: list[Record] = []
@@ -330,7 +330,7 @@ class Player:
         try:
             connection, used = self.connections.pop()
         except IndexError:
-            connection, used = http.client.HTTPSConnection("127.0.0.1", API_PORT, context=self.tls, timeout=70), 0
+            connection, used = http.client.HTTPSConnection("127.0.0.1", self.port, context=self.tls, timeout=70), 0
         began = time.monotonic()
         if began - used > 60:  # the server closes idle connections
             connection.close()

@@ -74,15 +74,62 @@ def firewall(rule: str = "") -> None:
     sh("nft", "flush chain ip bench out" + (f"; add rule ip bench out {rule}" if rule else ""))
 
 
-class Bench:
-    def __init__(self, args: argparse.Namespace, stack: ExitStack) -> None:
+def isolate(*addresses: str) -> None:
+    """Restarts this program in a network namespace of its own, whose loopback also has the addresses."""
+    if not os.environ.get("KUBELOAD_INSIDE"):
+        os.execvpe("unshare", ["unshare", "--net", sys.executable, *sys.argv], os.environ | {"KUBELOAD_INSIDE": "1"})
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    sh("ip", "link", "set", "lo", "up")
+    for address in addresses:
+        sh("ip", "address", "add", address, "dev", "lo")
+    Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("33000 42000")
+    sh("nft", "add table ip bench; add chain ip bench out { type filter hook output priority 0; }; "
+              "add chain ip bench route { type nat hook output priority -100; }")
+
+
+class Clusters:
+    """Three members of etcd, and their standby once it is started. All require client certificates."""
+
+    def __init__(self, args: argparse.Namespace, stack: ExitStack, *flags: str) -> None:
         self.args, self.stack, self.work = args, stack, args.out
         kubeload.make_certificates(self.work)
         self.tls = [f"cacert={self.work}/ca.crt", f"cert={self.work}/tls.crt", f"key={self.work}/tls.key"]
-        self.etcd = [self.start(n, args.store, f"--listen-client-urls=https://127.0.0.1:{n}2379,https://127.0.0.1:{n}2389")
-                     for n in MEMBERS]
+        self.etcd = [self.start(n, args.store, f"--listen-client-urls=https://127.0.0.1:{n}2379,https://127.0.0.1:{n}2389",
+                                *flags) for n in MEMBERS]
         self.standby: list[Member] = []
         leader(self.etcd)
+
+    def start(self, n: int, program: Path, *flags: str) -> Member:
+        member = Member(n, argparse.Namespace(store=program, store_flag=flags, images=None, out=self.work), self.work)
+        if n in MEMBERS and "Version: 3.5." in sh(program, "--version"):
+            member.command = [word.replace("--watch-progress-", "--experimental-watch-progress-")
+                              for word in member.command]
+        self.stack.callback(member.start().kill)
+        return member
+
+    def start_standby(self, *more: str) -> None:
+        flags = ["--initial-cluster=" + ",".join(f"m{n}=https://127.0.0.1:{n}2380" for n in STANDBYS),
+                 f"--martlet-standby-of={SOURCE}", *(f"--martlet-standby-{flag}" for flag in self.tls), *more]
+        self.standby = [self.start(n, self.args.martlet, *flags) for n in STANDBYS]
+
+    def metric(self, name: str) -> list[float]:
+        return [member.metrics()[name] for member in self.standby]
+
+    def wait_compared(self) -> None:
+        wait_for("comparison", lambda: all(self.metric("martlet_standby_compared_timestamp_seconds")), 120)
+
+    def martlet(self, *words: str, at: str = STANDBY) -> str:
+        return sh(self.args.martlet, *words, f"--endpoints={at}", *(f"--{flag}" for flag in self.tls))
+
+    def channel(self, port: int) -> Any:
+        files = [(self.work / name).read_bytes() for name in ("ca.crt", "tls.key", "tls.crt")]
+        return grpc.secure_channel(f"127.0.0.1:{port}", grpc.ssl_channel_credentials(*files),
+                                   [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0)])
+
+
+class Bench(Clusters):
+    def __init__(self, args: argparse.Namespace, stack: ExitStack) -> None:
+        super().__init__(args, stack)
         self.backups = self.work / "backups"
         self.api_server = kubeload.api_server(args, self.work)
         self.api_server.command += [f"--advertise-address={API_ADDRESS}", "--endpoint-reconciler-type=lease"]
@@ -94,23 +141,10 @@ class Bench:
             self.cluster.add_node(n)
         self.cluster.fill()
 
-    def start(self, n: int, program: Path, *flags: str) -> Member:
-        member = Member(n, argparse.Namespace(store=program, store_flag=flags, images=None, out=self.work), self.work)
-        if n in MEMBERS and "Version: 3.5." in sh(program, "--version"):
-            member.command = [word.replace("--watch-progress-", "--experimental-watch-progress-")
-                              for word in member.command]
-        self.stack.callback(member.start().kill)
-        return member
-
     def start_api_server(self) -> None:
         self.player.connections.clear()
         self.api_server.start()
         wait_for("API server", lambda: self.get("/api/v1/namespaces/kube-node-lease"), 240)
-
-    def start_standby(self, *more: str) -> None:
-        flags = ["--initial-cluster=" + ",".join(f"m{n}=https://127.0.0.1:{n}2380" for n in STANDBYS),
-                 f"--martlet-standby-of={SOURCE}", *(f"--martlet-standby-{flag}" for flag in self.tls), *more]
-        self.standby = [self.start(n, self.args.martlet, *flags) for n in STANDBYS]
 
     def remove_standby(self) -> None:
         for member in self.standby:
@@ -118,12 +152,6 @@ class Bench:
             shutil.rmtree(member.home)
         self.standby = []
         shutil.rmtree(self.backups, ignore_errors=True)
-
-    def metric(self, name: str) -> list[float]:
-        return [member.metrics()[name] for member in self.standby]
-
-    def wait_compared(self) -> None:
-        wait_for("comparison", lambda: all(self.metric("martlet_standby_compared_timestamp_seconds")), 120)
 
     def need_standby(self) -> None:
         if not self.standby:
@@ -151,14 +179,6 @@ class Bench:
     def get(self, path: str) -> Any:
         status, text = self.player.call(None, "GET", path, accept="application/json")
         return json.loads(text) if status == 200 else None
-
-    def martlet(self, *words: str, at: str = STANDBY) -> str:
-        return sh(self.args.martlet, *words, f"--endpoints={at}", *(f"--{flag}" for flag in self.tls))
-
-    def channel(self, port: int) -> Any:
-        files = [(self.work / name).read_bytes() for name in ("ca.crt", "tls.key", "tls.crt")]
-        return grpc.secure_channel(f"127.0.0.1:{port}", grpc.ssl_channel_credentials(*files),
-                                   [("grpc.max_receive_message_length", -1), ("grpc.enable_http_proxy", 0)])
 
     def digest(self, port: int, revision: int = 0) -> tuple[int, str]:
         """The member's revision, and a hash of all keys with all their fields."""
@@ -396,14 +416,7 @@ def main() -> None:
     args.etcdutl = args.etcdutl or args.store.with_name(args.store.name.replace("etcd", "etcdutl", 1))
     if "restore" in args.only and not shutil.which(args.etcdutl):
         parser.error(f"the step restore needs {args.etcdutl}, or another --etcdutl")
-    if not os.environ.get("KUBELOAD_INSIDE"):
-        os.execvpe("unshare", ["unshare", "--net", sys.executable, *sys.argv], os.environ | {"KUBELOAD_INSIDE": "1"})
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    sh("ip", "link", "set", "lo", "up")
-    sh("ip", "address", "add", API_ADDRESS, "dev", "lo")
-    Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("33000 42000")
-    sh("nft", "add table ip bench; add chain ip bench out { type filter hook output priority 0; }; "
-              "add chain ip bench route { type nat hook output priority -100; }")
+    isolate(API_ADDRESS)
     args.out = Path(tempfile.mkdtemp(prefix="martlet-standby-"))
     os.environ["TMPDIR"] = str(args.out)
     say(f"{sh(args.store, '--version').splitlines()[0]}; after a failure, the logs stay in {args.out}")

@@ -64,6 +64,16 @@ def connect(port: int) -> Any:
     return grpc.insecure_channel(f"127.0.0.1:{port}", [*rpc.MAXMSG, ("grpc.enable_http_proxy", 0)])
 
 
+def send(call: Any, requests: Iterable[bytes], in_flight: int) -> None:
+    pending: collections.deque[Any] = collections.deque()
+    for request in requests:
+        pending.append(call.future(request, timeout=TIMEOUT))
+        if len(pending) >= in_flight:
+            pending.popleft().result()
+    for future in pending:
+        future.result()
+
+
 def write(samples: Path, etcd_pid: int) -> None:
     """The writer; records the start and the latency of each put, and etcd's CPU time after it."""
     gc.disable()
@@ -129,14 +139,7 @@ class Server(Process):
 
     def send(self, method: str, requests: Iterable[bytes], in_flight: int) -> None:
         with connect(self.port) as channel:
-            call = channel.unary_unary(method)
-            pending: collections.deque[Any] = collections.deque()
-            for request in requests:
-                pending.append(call.future(request, timeout=TIMEOUT))
-                if len(pending) >= in_flight:
-                    pending.popleft().result()
-            for future in pending:
-                future.result()
+            send(channel.unary_unary(method), requests, in_flight)
 
 
 @dataclass
