@@ -41,7 +41,7 @@ touch "$root/image/martlet"
 mount --bind -o ro "$program" "$root/image/martlet"
 ln -s martlet "$root/image/etcd"
 while [ "$1" != -- ]; do
-  mkdir -p "$root$2"
+  if [ -d "$1" ]; then mkdir -p "$root$2"; else install -D /dev/null "$root$2"; fi
   mount --bind "$1" "$root$2"
   shift 2
 done
@@ -144,19 +144,23 @@ class Container:
             log.flush()
             self.process = subprocess.Popen(self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
+    def inside(self, *command: str) -> list[str]:
+        """The command as `kubectl exec` runs it."""
+        enter = ["nsenter", f"--target={self.process.pid}", "--mount", "--uts", "--net", "--root", "--wd"]
+        if _ids() > self.user["runAsUser"] > 0:
+            enter += [f"--setuid={self.user['runAsUser']}", f"--setgid={self.user['runAsGroup']}"]
+        return [*enter, *self._environment(), *command]
+
     def run_hook(self, seconds: float) -> None:
         """preStop, inside; what it says goes into the log, with its end."""
         hook = self.spec.get("lifecycle", {}).get("preStop")
         if not hook or not self.running:
             return
         began = time.monotonic()
-        inside = ["nsenter", f"--target={self.process.pid}", "--mount", "--uts", "--net", "--root", "--wd"]
-        if _ids() > self.user["runAsUser"] > 0:
-            inside += [f"--setuid={self.user['runAsUser']}", f"--setgid={self.user['runAsGroup']}"]
         with open(self.log_path, "ab") as log:
             ended: object = "killed, for it took too long"
             with suppress(subprocess.TimeoutExpired):
-                command = [*inside, *self._environment(), *hook["exec"]["command"]]
+                command = self.inside(*hook["exec"]["command"])
                 done = subprocess.run(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, timeout=seconds)
                 ended = done.returncode
             log.write(f"--- hook: {ended} after {time.monotonic() - began:.1f} s\n".encode())

@@ -88,7 +88,7 @@ def test_the_chart_says_what_is_wrong_with_a_setting(setting: str, said: str):
 def test_settings_of_the_manifests_are_settings_of_the_server():
     help_text = subprocess.run([binary(), "--help"], capture_output=True, text=True, check=True).stdout
     flags = set(re.findall(r"^  --(\S+)", help_text, re.M))
-    files = DEPLOY / "chart/values.yaml", KUBERNETES / "standby.yaml"
+    files = DEPLOY / "chart/values.yaml", KUBERNETES / "standby.yaml", KUBERNETES / "martlet-main.yaml"
     texts = rendered(*EVERYTHING), *(file.read_text() for file in files)
     used = {name.lower().replace("_", "-") for text in texts for name in re.findall(r"\bETCD_([A-Z_]+)", text)}
     used |= set(re.findall(r"- --([a-z-]+)=", (KUBERNETES / "etcd.yaml").read_text()))
