@@ -31,11 +31,11 @@ def request(tls: ssl.SSLContext, address: str, path: str, body: object = None, s
 
 
 @functools.cache
-def _administrator() -> ssl.SSLContext:
+def administrator() -> ssl.SSLContext:
     tls = ssl.create_default_context(cafile=f"{PKI}/ca.crt")
     tls.load_cert_chain(f"{PKI}/apiserver-kubelet-client.crt", f"{PKI}/apiserver-kubelet-client.key")
     return tls
 
 
 def kubernetes(path: str, body: object = None, seconds: float = 10) -> dict:
-    return request(_administrator(), "node:6443", path, body, seconds)
+    return request(administrator(), "node:6443", path, body, seconds)

@@ -35,10 +35,10 @@ def served_version() -> str:
     return "new" if "martlet_memory_limit_bytes" in metrics else "old" if "\nmartlet_" in metrics else "etcd"
 
 
-def write_manifest(text: str) -> None:
+def write_manifest(text: str, path: Path = ETCD) -> None:
     """The kubelet must never see half a file."""
     (ASIDE / "next.yaml").write_text(text)
-    (ASIDE / "next.yaml").rename(ETCD)
+    (ASIDE / "next.yaml").rename(path)
 
 
 def set_image(image: str) -> None:
@@ -51,9 +51,11 @@ def stop(name: str) -> None:
 
 
 class ConfigMapWriter(Loop):
+    prefix, seconds = "writer", 2
+
     def write(self, number: int) -> str:
-        name = f"writer-{number}"
-        kubernetes(CONFIG_MAPS, {"metadata": {"name": name}, "data": {"name": name}}, seconds=2)
+        name = f"{self.prefix}-{number}"
+        kubernetes(CONFIG_MAPS, {"metadata": {"name": name}, "data": {"name": name}}, seconds=self.seconds)
         return name
 
     def check(self) -> None:

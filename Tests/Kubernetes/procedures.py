@@ -1,4 +1,4 @@
-"""procedures.py: runs the procedures of Documentation/operate/Kubernetes.md and StandbyOnKubernetes.md on the node.
+"""procedures.py: runs the procedures of the manual's Kubernetes.md, StandbyOnKubernetes.md and Kubeadm.md on the node.
 
     procedures.py [GROUP...]        default: all groups
 
@@ -11,15 +11,16 @@ import traceback
 
 from chart import Chart, Restores
 from control_plane import ControlPlane
+from forwarding import Forwarding
 from group import Group, TooSlow
 from plain import Plain
 from standby import Standby
 from timing import Timing
 
-# The last one replaces the store that the others depend on.
+# They run in this order. The last two replace the store that the others depend on, and the last one removes etcd.
 GROUPS: dict[str, type[Group]] = {
     "chart": Chart, "restores": Restores, "plain": Plain, "timing": Timing, "standby": Standby,
-    "control-plane": ControlPlane,
+    "control-plane": ControlPlane, "forwarding": Forwarding,
 }
 
 
@@ -47,7 +48,7 @@ def main() -> None:
     names = sys.argv[1:] or list(GROUPS)
     if not set(names) <= GROUPS.keys():
         sys.exit(f"The groups are: {' '.join(GROUPS)}")
-    failed = [title for name in names for title in run_group(name)]
+    failed = [title for name in GROUPS if name in names for title in run_group(name)]
     if failed:
         sys.exit("\n  ".join(["These steps failed:", *failed]))
     print("All steps passed.")

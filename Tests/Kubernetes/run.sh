@@ -16,6 +16,6 @@ trap '"$node" down' EXIT
 "$node" load "$old" localhost/martlet:old
 "$node" load "$image" localhost/martlet:new
 "$node" load "$image" localhost/martlet:again
-"$node" copy "$HERE" "$HERE"/../../Deploy/{chart,kubernetes}
+"$node" copy "$HERE" "$HERE"/../../Deploy/{chart,kubernetes} "$HERE/../../Documentation/migrate/Kubeadm.md"
 read -ra groups <<<"${ONLY:-}"
 "$node" run python3 -u /tmp/Kubernetes/procedures.py "${groups[@]}"
