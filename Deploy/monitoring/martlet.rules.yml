@@ -29,7 +29,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }}: the leader changed {{ printf \"%.0f\" $value }} times in 15 minutes"
-          advice: Check for slow disks and CPU saturation. The log gives the reason for each leadership transfer.
+          advice: Check for slow disks, CPU saturation and restarts of a preferred leader. The log has the reasons.
       - alert: MartletMemberBehind
         expr: >-
           max by (job) (etcd_server_proposals_committed_total)

@@ -179,6 +179,12 @@
         case eventsNotAdmitted
         /// Writes continue regardless of the memory used by page versions.
         case versionsUnbounded
+        /// A leader never gives way to a member with a higher priority.
+        case priorityIgnored
+        /// A leader gives way to a member with the same priority.
+        case equalPriorityPreferred
+        /// A leader that an operator has chosen gives way at once.
+        case requestedTransferUndone
         /// A new leader does not count the changes that followed the stored usage of the quota rules.
         case quotaSkipsUnstoredChanges
         /// Compaction subtracts changes from a quota rule that has not counted them yet.

@@ -50,6 +50,7 @@ package struct Configuration: Sendable, Equatable {
     package var electionTimeoutMilliseconds = 0
     /// The threshold of the failure detector; 0 to derive it from the heartbeat interval.
     package var failoverTimeoutMilliseconds = 0
+    package var leaderPriority: Int32 = 0
     package var isFailoverAdaptive = true
     package var isQuorumFirst = true
     /// Whether an unresponsive leader is replaced before the election timeout; off if `--election-timeout` is set

@@ -78,7 +78,7 @@ import Testing
     /// Martlet's own flags, whose names no flag of etcd can take.
     private static let ownNames = [
         "martlet-anonymous-status", "martlet-failover-timeout", "martlet-failover-adaptive",
-        "martlet-quorum-first",
+        "martlet-quorum-first", "martlet-leader-priority",
         "martlet-status-page",
         "martlet-audit-log", "martlet-audit-log-backups", "martlet-audit-log-max-bytes",
         "martlet-auto-promote", "martlet-backup-bytes-per-second", "martlet-backup-dir",

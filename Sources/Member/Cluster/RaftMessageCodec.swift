@@ -5,6 +5,8 @@
 //   12 the cluster's incarnation  13 whether the disk is full  14, 15 term and index of `lostThrough`
 //   16 the newest store format that the sender accepts, minus one  17* the receipts of an entry (Receipt.swift)
 //   18 the sender's memory limit in MiB  19 its free disk space in MiB, plus one  20 whether it has a long read
+//   21 its leader priority  22 whether it is unfit to lead  23 whether a leadership transfer is routine
+//   24 the number of voters to which it has no connection
 
 internal import Etcd
 package import Raft
@@ -26,6 +28,10 @@ package struct SenderStamp: Hashable, Sendable {
     var capacity = MemberCapacity()
     /// Whether the sender has a long read that bulk work would endanger (`ReaderPrecedence`).
     var hasLongReader = false
+    /// Set only on responses to heartbeats.
+    var candidacy = Candidacy()
+    /// On a request to take over, whether the sender only leaves or gives way to a priority (`LeaderPreference`).
+    var isRoutineTransfer = false
 }
 
 /// A Raft message as it is sent: its fields, its entries, and the sender's stamp.
@@ -90,6 +96,10 @@ package struct RaftMessageFields: WireMessage, Hashable {
             case 18: stamp.capacity.memoryMebibytes = UInt32(clamping: try reader.uint64(field))
             case 19: stamp.capacity.diskMebibytes = UInt32(clamping: try reader.uint64(field))
             case 20: stamp.hasLongReader = try reader.bool(field)
+            case 21: stamp.candidacy.priority = try reader.int32(field)
+            case 22: stamp.candidacy.isUnfit = try reader.bool(field)
+            case 23: stamp.isRoutineTransfer = try reader.bool(field)
+            case 24: stamp.candidacy.unreachedCount = UInt8(clamping: try reader.uint64(field))
             default: try reader.skip(field)
             }
         }
@@ -116,6 +126,10 @@ package struct RaftMessageFields: WireMessage, Hashable {
         writer.uint64(18, UInt64(stamp.capacity.memoryMebibytes))
         writer.uint64(19, UInt64(stamp.capacity.diskMebibytes))
         writer.bool(20, stamp.hasLongReader)
+        writer.int32(21, stamp.candidacy.priority)
+        writer.bool(22, stamp.candidacy.isUnfit)
+        writer.bool(23, stamp.isRoutineTransfer)
+        writer.uint64(24, UInt64(stamp.candidacy.unreachedCount))
     }
 }
 

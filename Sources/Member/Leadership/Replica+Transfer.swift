@@ -14,14 +14,17 @@ extension Replica {
     }
 
     /// Transfers leadership to the best-suited responsive voter, if there is one.
-    package func transferLeadershipToBest(reason: String) {
-        if let input = transfer.beginToBest(reason: reason) { stepOrStop(input) }
+    package func transferLeadershipToBest(reason: String, isRoutine: Bool = false) {
+        if let input = transfer.beginToBest(reason: reason, isRoutine: isRoutine) {
+            stepOrStop(input)
+        }
     }
 
     /// Registers this member's URLs and, on a leader, starts any due leadership transfer, promotion or removal.
     func checkLeadership() throws(StorageError) {
         publishSelf()
         transfer.endIfOverdue()
+        transfer.announceCandidacy()
         guard tip != nil, !status.leadsAsSoleVoter || !node.membership.learners.isEmpty,
             transfer.takeDueCheck()
         else { return }
@@ -34,6 +37,8 @@ extension Replica {
         } else if resources.diskSpace.isLocalDiskFull, resources.diskSpace.canCommit {
             // Writes can resume under a leader that has disk space.
             transferLeadershipToBest(reason: "this member's disk is full")
+        } else if let input = transfer.beginToPreferred() {
+            stepOrStop(input)
         }
         adjustMembers()
     }

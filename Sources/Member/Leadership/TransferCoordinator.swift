@@ -11,12 +11,21 @@ final class TransferCoordinator: ReplicaPart {
     let context: ReplicaContext
     private let responder: Responder
     private let resources: ResourceMonitor
+    private let members: MemberTracker
+    private let saver: LogSaver
+    private var nextAnnouncement = Tick(milliseconds: 0)
     private var transfers = LeadershipTransfers()
+    private(set) var preference: LeaderPreference
 
-    init(_ context: ReplicaContext, responder: Responder, resources: ResourceMonitor) {
+    init(
+        _ context: ReplicaContext, responder: Responder, resources: ResourceMonitor,
+        members: MemberTracker, saver: LogSaver
+    ) {
         self.context = context
         self.responder = responder
         self.resources = resources
+        (self.members, self.saver) = (members, saver)
+        preference = LeaderPreference(context.settings)
     }
 
     var isInProgress: Bool { transfers.isInProgress }
@@ -27,6 +36,7 @@ final class TransferCoordinator: ReplicaPart {
     /// Handles a client's request; returns nil if it begins no transfer.
     func request(to target: MemberID, by origin: RequestOrigin) -> Input? {
         if target == node.id {
+            preference.hold(in: node.term, now: now)
             responder.deliver(.message([]), to: origin)
         } else if !node.membership.voters.contains(target) {
             responder.fail(origin, .badLeaderTransferee)
@@ -43,32 +53,66 @@ final class TransferCoordinator: ReplicaPart {
         return nil
     }
 
+    func note(_ message: Message, stamp: SenderStamp) {
+        preference.note(message, stamp: stamp, now: now)
+    }
+
+    /// Updates what this member tells its leader about itself, once per heartbeat interval.
+    func announceCandidacy() {
+        guard now >= nextAnnouncement else { return }
+        nextAnnouncement = now.advanced(milliseconds: settings.heartbeatMilliseconds)
+        let unreached = members.clusterView.peers.count {
+            $0.contact == .none && node.membership.voters.contains($0.id)
+        }
+        // Without writes, only the last save shows that a disk is too slow to persist a vote in time.
+        let hasSlowDisk = saver.latencyMilliseconds > settings.electionTimeoutMilliseconds / 2
+        status.candidacy = Candidacy(
+            priority: settings.leaderPriority,
+            isUnfit: hasSlowDisk || status.isStalled || status.hasLocalCorruption
+                || status.cannotForward,
+            unreachedCount: UInt8(clamping: unreached))
+    }
+
+    /// Begins a transfer to a member with a higher priority, if that is due.
+    func beginToPreferred() -> Input? {
+        guard !transfers.isInProgress,
+            let member = preference.successor(on: node, now: now)
+        else { return nil }
+        return begin(to: member, reason: "that member has a higher priority", isRoutine: true)
+    }
+
     /// Begins a transfer to the best-suited responsive voter, if there is one.
-    func beginToBest(reason: String) -> Input? {
+    func beginToBest(reason: String, isRoutine: Bool) -> Input? {
         guard node.role == .leader, !transfers.isInProgress else { return nil }
         transfers.forget(allBut: node.membership.voters)
-        var best: (member: MemberID, isBehind: Bool, rank: Int, match: LogIndex)?
+        var best: (member: MemberID, merit: (Int, Int, Int32, Int, LogIndex))?
         for voter in node.membership.voters where voter != node.id {
             guard let progress = node.progress(of: voter), progress.isActive else { continue }
-            let isBehind = progress.mode != .replicating || resources.diskSpace.isFull(voter)
-            let rank = transfers.rank(of: voter)
-            if let known = best {
-                guard isBehind == known.isBehind ? rank <= known.rank : known.isBehind else {
-                    continue
-                }
-                let isEqual = isBehind == known.isBehind && rank == known.rank
-                if isEqual, progress.match <= known.match { continue }
-            }
-            best = (voter, isBehind, rank, progress.match)
+            let candidacy = preference.candidacy(of: voter)
+            let isBehind =
+                progress.mode != .replicating || resources.diskSpace.isFull(voter)
+                || candidacy.isUnfit
+            // A member that has just hung still counts as active.
+            let priority = node.isResponsive(voter) ? candidacy.priority : .min
+            // After a fault, a target that has given the leadership back must not get it again for its priority.
+            let rank = -transfers.rank(of: voter)
+            let merit = (
+                isBehind ? 0 : 1, isRoutine ? 0 : rank, priority, rank,
+                progress.match
+            )
+            if best.map({ $0.merit < merit }) ?? true { best = (voter, merit) }
         }
         guard let best else { return nil }
         transfers.note(successor: best.member)
-        return begin(to: best.member, reason: reason)
+        return begin(to: best.member, reason: reason, isRoutine: isRoutine)
     }
 
+    /// - Parameter isRoutine: whether a member with a higher priority may soon take over from the target.
     func begin(
-        to target: MemberID, for callers: [LeadershipTransfers.Caller] = [], reason: String
+        to target: MemberID, for callers: [LeadershipTransfers.Caller] = [], reason: String,
+        isRoutine: Bool = false
     ) -> Input {
+        status.isRoutineTransfer = isRoutine
         transfers.begin(now: now, for: callers)
         output.report(.transferringLeadership(to: target, reason: reason))
         return .transferLeadership(to: target)

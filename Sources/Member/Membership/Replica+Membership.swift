@@ -91,7 +91,8 @@ extension Replica {
         case .transferLeadership(let successor) where !transfer.isInProgress:
             stepOrStop(
                 transfer.begin(
-                    to: successor, reason: "this member is outside the desired cluster size"))
+                    to: successor, reason: "this member is outside the desired cluster size",
+                    isRoutine: true))
         case .transferLeadership, nil: break
         }
     }

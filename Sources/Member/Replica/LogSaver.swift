@@ -13,6 +13,11 @@ final class LogSaver: ReplicaPart {
     private(set) var saves = PendingSaves() {
         didSet { status.oldestSave = saves.oldestRequestedAt }
     }
+    private var lastSaveMilliseconds: UInt64 = 0
+    /// How long the last finished save took, or the oldest unfinished one has taken, whichever is longer.
+    var latencyMilliseconds: UInt64 {
+        max(lastSaveMilliseconds, now.since(saves.oldestRequestedAt ?? now))
+    }
     /// The newest commit index that was passed to the log.
     private var savedCommit: LogIndex { didSet { commitDeadline = nil } }
     /// When a newer commit index is saved, unless an entry carries it first.
@@ -35,7 +40,9 @@ final class LogSaver: ReplicaPart {
 
     /// Sends the messages that waited for the saves up to a ticket; returns the last such save, for Raft.
     func finish(through ticket: LogTicket) -> SaveNumber? {
+        let requested = saves.oldestRequestedAt ?? now
         guard let number = saves.finish(through: ticket) else { return nil }
+        lastSaveMilliseconds = now.since(requested)
         while let messages = saves.takeMessages(through: number) {
             for message in messages { output.send(message) }
         }

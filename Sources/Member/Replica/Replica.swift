@@ -86,7 +86,8 @@ package final class Replica: ReplicaPart {
         responder = Responder(context, members: members)
         forwarder = Forwarder(context, responder: responder, resources: resources)
         sender = QuorumSender(context, responder: responder, forwarder: forwarder)
-        transfer = TransferCoordinator(context, responder: responder, resources: resources)
+        transfer = TransferCoordinator(
+            context, responder: responder, resources: resources, members: members, saver: saver)
         raft = RaftDriver(context)
         reads = ReadRequests(seed: settings.seed)
         background = BackgroundWork(settings: settings)
@@ -146,6 +147,7 @@ package final class Replica: ReplicaPart {
             resources.note(stamp, of: message.from)
             members.note(stamp.acceptedFormat, of: message.from)
             forwarder.keep(stamp.receipts)
+            transfer.note(message, stamp: stamp)
         }
         guard regression.admits(message, stamp: stamp, termStart: leadership?.termStart) else {
             return

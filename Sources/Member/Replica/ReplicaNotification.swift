@@ -65,7 +65,8 @@ extension Replica {
         case .repaired(let pages, let remaining): pagesRepaired(pages, remaining: remaining)
         case .bootstrapConfirmed: bootstrapConfirmed()
         case .snapshotUseless: admission.noteUselessSnapshot()
-        case .leave: transferLeadershipToBest(reason: "this member is about to stop")
+        case .leave:
+            transferLeadershipToBest(reason: "this member is about to stop", isRoutine: true)
         }
     }
 }

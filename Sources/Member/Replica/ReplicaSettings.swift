@@ -16,6 +16,10 @@ package struct ReplicaSettings: Sendable {
     /// Replaces `failoverMillisecondsMin` as the lower bound of the fast failover threshold, unless it is 0.
     package var failoverTimeoutMilliseconds: UInt64 = 0
     package var isFailoverAdaptive = true
+    /// A leader gives way to a member with a higher priority, once that has been healthy for `preferenceMilliseconds`.
+    package var leaderPriority: Int32 = 0
+    /// Longer than a member takes to notice a dead connection to another.
+    var preferenceMilliseconds: UInt64 = 10_000
     /// How long an isolated request waits for the fastest followers before the others get it; 0 sends it to all.
     package var quorumFirstMilliseconds: UInt64 = 4
     /// Creates a replacement failure detector; only the simulator and the lab set it.

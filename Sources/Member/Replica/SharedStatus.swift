@@ -54,6 +54,8 @@ package final class SharedStatus: Sendable {
     private let atomicPublishWaiters = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
     private let atomicCannotForward = Atomic<Bool>(false)
+    private let lockedCandidacy = Mutex(Candidacy())
+    private let atomicRoutineTransfer = Atomic<Bool>(false)
 
     package var term: Term {
         get { Term(atomicTerm.load(ordering: .relaxed)) }
@@ -232,6 +234,17 @@ package final class SharedStatus: Sendable {
         set { atomicLongReader.store(newValue, ordering: .relaxed) }
     }
 
+    var candidacy: Candidacy {
+        get { lockedCandidacy.withLock { $0 } }
+        set { lockedCandidacy.withLock { $0 = newValue } }
+    }
+
+    /// See `SenderStamp.isRoutineTransfer`.
+    var isRoutineTransfer: Bool {
+        get { atomicRoutineTransfer.load(ordering: .relaxed) }
+        set { atomicRoutineTransfer.store(newValue, ordering: .relaxed) }
+    }
+
     /// The sender metadata that is attached to this member's messages.
     package var stamp: SenderStamp {
         SenderStamp(
@@ -269,9 +282,10 @@ package final class SharedStatus: Sendable {
         switch message.body {
         case .append(_, let entries, _) where !entries.isEmpty:
             stamp.receipts = receipts.withLock { $0.receipts(of: entries) }
-        case .heartbeat, .heartbeatAnswer, .preVoteRequest, .preVoteAnswer, .voteRequest,
-            .voteAnswer:
+        case .heartbeat, .preVoteRequest, .preVoteAnswer, .voteRequest, .voteAnswer:
             stamp.capacity = capacity
+        case .heartbeatAnswer: (stamp.capacity, stamp.candidacy) = (capacity, candidacy)
+        case .timeoutNow: stamp.isRoutineTransfer = isRoutineTransfer
         default: break
         }
         guard atomicHasLostEntries.load(ordering: .relaxed) else { return stamp }

@@ -416,6 +416,7 @@ final class ServerNode {
         settings.isFailoverAdaptive = configuration.isFailoverAdaptive
         if !configuration.isQuorumFirst { settings.quorumFirstMilliseconds = 0 }
         settings.failoverTimeoutMilliseconds = UInt64(configuration.failoverTimeoutMilliseconds)
+        settings.leaderPriority = configuration.leaderPriority
         settings.heartbeatMilliseconds = UInt64(configuration.heartbeatIntervalMilliseconds)
         settings.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)
         settings.autoCompaction = configuration.autoCompaction

@@ -61,6 +61,13 @@ extension FlagTable {
             Lengthen the failover timeout after heartbeat gaps. False suits links that lose packets.
             """),
         Flag(
+            "martlet-leader-priority", default: "0", .member,
+            .integer(\.leaderPriority, in: -1000...1000),
+            """
+            The leadership moves to a healthy member with a higher priority, from -1000 to 1000. A low one never \
+            prevents an election.
+            """),
+        Flag(
             "martlet-quorum-first", default: "true", .member, .boolean(\.isQuorumFirst),
             """
             Send isolated requests to the fastest quorum first, which saves CPU time and fsyncs. The other members \

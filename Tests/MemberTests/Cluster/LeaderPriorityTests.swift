@@ -1,0 +1,116 @@
+// LeaderPriorityTests.swift: when the leadership moves to a member with a higher priority.
+// Belongs here: the waits, and members that are not fit. Never here: random faults (Simulation/Scenarios/priority.txt).
+
+import Raft
+import Storage
+import Testing
+
+@testable import Etcd
+@testable import Member
+@testable import MemberTestSupport
+
+@Suite struct LeaderPriorityTests {
+    private static let unit: UInt64 = 1000
+
+    /// Returns a cluster that member 0, which has the highest priority, leads; member 1 has the lowest.
+    private func world() throws -> ClusterWorld {
+        let world = try ClusterWorld(3) {
+            $0.leaderPriority = [1, -1, 0][Int($0.member.id - ClusterWorld.id(0))]
+            $0.preferenceMilliseconds = Self.unit
+        }
+        _ = world.awaitLeader()
+        world.run(milliseconds: 2 * Self.unit)
+        try #require(world.leader == 0)
+        return world
+    }
+
+    private func time(until member: Int, leads world: ClusterWorld) -> UInt64 {
+        let start = world.now
+        while world.leader != member, world.now - start < 100 * Self.unit {
+            world.run(milliseconds: 100)
+        }
+        return world.now - start
+    }
+
+    private func stop(_ world: ClusterWorld) {
+        world[0].replica.take(.leave, now: Tick(milliseconds: world.now))
+        world.run(milliseconds: 200)
+    }
+
+    @Test(
+        "a leader that stops prefers the higher priority, and each return takes twice as long as the last"
+    )
+    func backoff() throws {
+        let world = try world()
+        let waits = (0..<3).map { _ in
+            stop(world)
+            #expect(world.leader == 2)
+            return time(until: 0, leads: world) + 200
+        }
+        #expect(waits[0] >= Self.unit && waits[0] < 3 * Self.unit)
+        #expect(waits[1] > waits[0] * 3 / 2 && waits[2] > waits[1] * 3 / 2, "\(waits)")
+    }
+
+    @Test("a requested transfer lasts for thirty units")
+    func requested() throws {
+        let world = try world()
+        world[0].replica.transferLeadership(to: ClusterWorld.member(1), for: .nobody)
+        world.run(milliseconds: 200)
+        #expect((29 * Self.unit...31 * Self.unit).contains(time(until: 0, leads: world)))
+    }
+
+    @Test("a request for the present leader keeps it too")
+    func pinned() throws {
+        let world = try world()
+        stop(world)
+        world[2].replica.transferLeadership(to: ClusterWorld.member(2), for: .nobody)
+        #expect((29 * Self.unit...31 * Self.unit).contains(time(until: 0, leads: world)))
+    }
+
+    @Test("a member gets no transfer while it would cut another voter off")
+    func partial() throws {
+        let world = try world()
+        stop(world)
+        world[0].replica.disconnected(ClusterWorld.member(1))
+        world.run(milliseconds: 10 * Self.unit)
+        #expect(world.leader == 2)
+        world[0].replica.connected(ClusterWorld.member(1))
+        #expect(time(until: 0, leads: world) < 5 * Self.unit)
+    }
+
+    @Test("a member whose last save was slow gets no transfer, even if nothing is written")
+    func slowDisk() throws {
+        let world = try world()
+        world.writeMilliseconds[0] = 800
+        stop(world)
+        let term = world[2].status.term
+        world.run(milliseconds: 10 * Self.unit)
+        #expect(world.leader == 2 && world[2].status.term == term)
+    }
+
+    @Test("a leader that stops passes over a preferred member that has just hung")
+    func hung() throws {
+        let world = try world()
+        world.isolate(2)
+        world.run(milliseconds: 600)
+        stop(world)
+        #expect(world.leader == 1)
+    }
+
+    @Test(
+        "a member that is unfit, or that does not respond, gets no transfer",
+        arguments: [true, false])
+    func unfit(responds: Bool) throws {
+        let world = try world()
+        stop(world)
+        let attemptCount = world[2].replica.transfer.preference.attemptCount
+        world[0].status.cannotForward = responds
+        world.isolate(0, !responds)
+        world.run(milliseconds: 10 * Self.unit)
+        #expect(
+            world.leader == 2 && world[2].replica.transfer.preference.attemptCount == attemptCount)
+        world[0].status.cannotForward = false
+        world.isolate(0, false)
+        #expect((Self.unit..<5 * Self.unit).contains(time(until: 0, leads: world)))
+    }
+}
