@@ -31,6 +31,8 @@ package struct Settings: Sendable, Equatable {
     package var detection: Span?
     /// A failure detector that replaces the built-in timeouts.
     package var detector: DetectorChoice?
+    /// The members' leader priorities; empty for the default.
+    package var priorities: [Int32] = []
     package var conditions = Conditions()
     /// Extra time before the fault, after the cluster has settled; elections during it count as spurious.
     package var warmup = Span.zero
@@ -85,7 +87,7 @@ package struct Settings: Sendable, Equatable {
             "world", "members", "latency", "fsync", "tick", "heartbeat", "timeout", "detection",
             "prevote",
             "checkquorum", "logs", "fault", "clients", "reads", "pace", "length", "detector",
-            "warmup",
+            "warmup", "priorities",
         ] + Conditions.names
 
     /// Applies one setting of an experiment file.
@@ -121,6 +123,16 @@ package struct Settings: Sendable, Equatable {
         case "reads":
             readsByLease = try Self.choice(word, of: [("quorum", false), ("lease", true)])
         case "detector": detector = try DetectorChoice(word)
+        case "priorities":
+            priorities = try word.split(separator: "/", omittingEmptySubsequences: false).map {
+                (part) throws(LabError) in
+                guard let priority = Int32(part) else {
+                    throw LabError(
+                        "priorities are written as one number per member, such as 1/1/0, not \"\(word)\""
+                    )
+                }
+                return priority
+            }
         case "warmup": warmup = try Span(word)
         case "pace": requestInterval = try Span(word)
         case "length": length = try Span(word)
@@ -185,6 +197,11 @@ package struct Settings: Sendable, Equatable {
         }
         guard detector == nil || detection == nil else {
             throw LabError("\"detector\" replaces \"detection\"; set only one of them")
+        }
+        guard priorities.isEmpty || world == .server && priorities.count == members else {
+            throw LabError(
+                "\"priorities\" needs world server, and one number for each of the \(members) members"
+            )
         }
         var supported = Conditions()
         supported.loss = conditions.loss.map { Conditions.Loss(rate: $0.rate, burst: nil) }

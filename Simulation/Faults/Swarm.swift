@@ -100,6 +100,12 @@ enum Swarm {
             setup.randomDetectors = healing
             setup.makeDetector = { RandomDetector($0, until: healing) }
         }
+        if let range = scenario.priorities {
+            var random = RandomStream(seed: setup.seed, .swarm, number: 30)
+            setup.priorities = (0..<setup.members).map { _ in Int32(clamping: random.within(range))
+            }
+            setup.preferenceMilliseconds = World.preferenceMilliseconds
+        }
         setup.requiresResponses = scenario.requiresResponses
         // A full link drops messages, which would make requests miss their deadlines.
         if setup.requiresResponses { setup.network.capacity = .max }

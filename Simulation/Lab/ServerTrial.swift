@@ -60,6 +60,7 @@ package final class ServerTrial {
         setup.electionMilliseconds = UInt64(settings.timeout.microseconds / 1000)
         setup.heartbeatMilliseconds = UInt64(settings.heartbeatSpan.microseconds / 1000)
         setup.preVote = settings.preVote
+        setup.priorities = settings.priorities
         setup.hasConstantSyncTime = true
         setup.fastFailover = settings.detection != nil || settings.detector != nil
         if let detector = settings.detector {

@@ -355,7 +355,7 @@ extension ReplicaSettings {
             executor.predatesQuotaRules = true
             executor.acceptedFormat = .plain
             readClocks = nil
-            quorumFirstMilliseconds = 0
+            (quorumFirstMilliseconds, leaderPriority) = (0, 0)
         }
 
         fileprivate mutating func apply(
@@ -390,6 +390,8 @@ extension ReplicaSettings {
         appendBytesMax = setup.appendBytesMax
         fastFailover = setup.fastFailover
         makeDetector = setup.makeDetector
+        leaderPriority = setup.priorities.dropFirst(node.machine).first ?? 0
+        preferenceMilliseconds = setup.preferenceMilliseconds ?? preferenceMilliseconds
     }
 }
 

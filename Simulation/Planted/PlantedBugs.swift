@@ -53,6 +53,10 @@ public struct PlantedBug: Sendable {
             (["changeUnderway"], ["changes"]),
             (["eventsNotAdmitted", "transferInterleaves", "transferLosesEvent"], ["greedy"]),
             (["versionsUnbounded"], ["memory"]),
+            (
+                ["priorityIgnored", "equalPriorityPreferred", "requestedTransferUndone"],
+                ["priority"]
+            ),
             (["overdueAppendCommits", "delayedSaveAcknowledged"], ["isolated"]),
             (["promotedRequestRepeated", "passingRequestRepeated"], ["burst"]),
             (
@@ -343,6 +347,9 @@ public struct PlantedBug: Sendable {
                 "quotaCauseForgotten",
                 "A new leader does not know that the quota raised the alarm, and never clears it."
             ),
+            ("priorityIgnored", "A leader never gives way to a member with a higher priority."),
+            ("equalPriorityPreferred", "A leader gives way to a member with the same priority."),
+            ("requestedTransferUndone", "A leader that an operator has chosen gives way at once."),
             (
                 "quotaSkipsUnstoredChanges",
                 "The changes that follow the stored usage of the quota rules are not counted."

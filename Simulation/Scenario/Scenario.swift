@@ -43,6 +43,8 @@ public struct Scenario {
     /// Whether every run uses every fault rule; otherwise each seed omits some.
     var keepsAllRules = false
     var hasRandomDetector = false
+    /// The range of the members' leader priorities; nil if all have the default.
+    var priorities: ClosedRange<UInt64>?
     /// Whether a run fails if a member that keeps running returns Unavailable during the fault phase.
     var requiresResponses = false
 

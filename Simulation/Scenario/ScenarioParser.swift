@@ -17,6 +17,7 @@
 //   automatic-membership 100%                       of the seeds bootstrap on request and join automatically
 //   quota-rules 20%                                 of the seeds have an operator who changes quota rules
 //   detector random                                 failure detectors give random verdicts
+//   priorities 0..2                                 each member has a leader priority in this range
 //   require responses                               no running member may return Unavailable
 //   workload kv clients=4 keys=8 put=40 get=40 txn=12 delete=8 think=20ms
 //   fault partition every 2s..10s last 1s..5s
@@ -97,6 +98,7 @@ public struct ScenarioParser {
         case "faults":
             guard try line.only(rest) == "all" else { throw error("`faults` takes the word `all`") }
             scenario.keepsAllRules = true
+        case "priorities": scenario.priorities = try line.range(try line.only(rest), .count)
         case "detector":
             guard try line.only(rest) == "random" else {
                 throw error("`detector` takes the word `random`")
@@ -111,7 +113,7 @@ public struct ScenarioParser {
             throw error(
                 "unknown keyword `\(words[0])`: use members, duration, election, network, disk, clock, "
                     + "log, store, memory, buggify, upgrade, etcd, automatic-membership, detector, require, "
-                    + "quota-rules, workload, fault or faults"
+                    + "priorities, quota-rules, workload, fault or faults"
             )
         }
         guard (1...9).contains(scenario.members.lowerBound), scenario.members.upperBound <= 9 else {

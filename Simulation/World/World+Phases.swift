@@ -238,6 +238,7 @@ extension World {
         probeEveryMember()
         guard failure == nil else { return }
         checkFailover()
+        if failure == nil { checkPriorities() }
         guard failure == nil else { return }
         let healed = now
         awaitLeaseExpiry(since: healed)

@@ -72,6 +72,10 @@ struct WorldSetup {
     var hasConstantSyncTime = false
     /// See `ReplicaSettings.fastFailover`.
     var fastFailover = true
+    /// The leader priorities by machine; further machines have the default.
+    var priorities: [Int32] = []
+    /// Replaces `ReplicaSettings.preferenceMilliseconds`.
+    var preferenceMilliseconds: UInt64?
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
     /// The switch that turns off the failure detectors' random verdicts; nil if they are not randomized.
     var randomDetectors: RandomDetector.Switch?

@@ -17,7 +17,7 @@ enum ScenarioFiles {
         "changes", "clients",
         "compaction", "corruption", "detector", "disk", "elections", "etcd", "failover", "greedy",
         "isolated", "kv", "large", "lease", "members", "memory", "network", "processes", "quota",
-        "quota-rules", "reelection",
+        "priority", "quota-rules", "reelection",
         "repair",
         "rolling", "single", "slow", "snapshot", "v2", "values", "watch",
     ]
