@@ -6,11 +6,13 @@ Belongs here: what Forwarding.md promises, on real processes. Never here: random
 
 from __future__ import annotations
 
+import os
 import signal
 import time
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import grpc
 import pytest
@@ -18,10 +20,10 @@ import pytest
 import test_standby
 from auth import READWRITE, ROOT_PASSWORD, Auth, Guarded
 from client import Client, compare, op_delete, op_put, op_range, op_txn
-from cluster import wait_until
+from cluster import Cluster, wait_until
 from migration import etcdctl, etcdutl, martlet, refused, restore_flags, serving, tool
 from schema import lock
-from server import Server, make_certificates
+from server import Server, binary, make_certificates
 from status import finding
 from test_standby import at, error_of, repeating, restart, state
 
@@ -273,3 +275,32 @@ def test_a_promoted_cluster_returns_to_etcd_without_moving_its_clients(stack, fo
     assert ours.put(b"/new", b"again", lease=lease).header.revision == revision + 1
     assert (theirs.get(b"/new").value, watch.events(1)[0].kv.value) == (b"again", b"again")
     assert ours.keepalive().ping(lease).TTL == 600
+
+
+@pytest.mark.slow
+@pytest.mark.skipif("MARTLET_OLD" not in os.environ, reason="needs an older release with standbys")
+def test_it_needs_all_members_upgraded_and_can_return_to_the_older_release(stack):
+    source, theirs = stack.enter_context(serving(etcd="3.5"))
+    cluster = stack.enter_context(Cluster(3, flags=(f"--martlet-standby-of={source.url}",), start=False))
+
+    def run(members, executable):
+        for member in members:
+            if member.running:
+                member.stop()
+            member.executable = executable
+            member.start(wait=False)
+        cluster.wait_agreed()
+        revision = theirs.put(b"/direct").header.revision
+        cluster.wait_revision(revision)
+
+    old, endpoints = Path(os.environ["MARTLET_OLD"]), f"--endpoints={cluster.endpoints}"
+    run(cluster.members, old)
+    run(cluster.members[:2], binary())
+    refused("forward", "on", endpoints, saying="n2 is down or runs an older release")
+    run(cluster.members[2:], binary())
+    martlet("forward", "on", endpoints)
+    stack.enter_context(Client(cluster.members[0].endpoint)).put(b"/forwarded")
+    martlet("forward", "off", endpoints)
+    run(cluster.members, old)
+    ours = stack.enter_context(Client(cluster.members[0].endpoint))
+    assert ours.get(b"/forwarded") and "read-only" in error_of(lambda: ours.put(b"/refused"))

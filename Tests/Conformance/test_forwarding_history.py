@@ -16,6 +16,7 @@ import time
 from bisect import bisect_right
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
+from pathlib import Path
 
 import grpc
 import pytest
@@ -119,7 +120,7 @@ def start_sites(stack):
     source = [Member(standby, number, "new") for number in (3, 4, 5)]
     for member in source:
         stack.callback(member.close)
-        member.executable, member.token = os.environ.get("ETCD_3_7") or tool("etcd-3.5"), "source"
+        member.executable, member.token = Path(os.environ.get("ETCD_3_7") or tool("etcd-3.5")), "source"
         member.initial_cluster = ",".join(f"{other.name}={other.peer_url}" for other in source)
         member.start(wait=False)
     for member in standby.members:
