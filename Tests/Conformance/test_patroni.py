@@ -226,6 +226,23 @@ def test_a_dead_primary_is_replaced(guarded: Guarded) -> None:
     guarded.check_rows()
 
 
+def start_as_etcd(cluster: Cluster) -> None:
+    for member in cluster.members:
+        member.executable = tool("etcd-3.5")
+        member.start(wait=False)
+
+
+def start_standby(source: Cluster, stack: ExitStack) -> tuple[Cluster, tuple[str, ...]]:
+    """Returns a standby with the source's certificates and flags, and the flags with which commands reach it."""
+    files = source.certificates
+    login = (f"cacert={files.ca}", f"cert={files.client.cert}", f"key={files.client.key}",
+             f"user=root:{ROOT_PASSWORD}")
+    standby = stack.enter_context(Cluster(3, certificates=files, flags=(
+        *source.flags, "--martlet-anonymous-status", f"--martlet-standby-of={source.endpoints}",
+        *(f"--martlet-standby-{each}" for each in login))))
+    return standby, (f"--endpoints={standby.endpoints}", *(f"--{each}" for each in login))
+
+
 @pytest.mark.martlet
 @pytest.mark.parametrize("patroni", PATRONIS)
 def test_an_in_place_migration_is_no_failover(patroni: str, tmp_path) -> None:
@@ -233,9 +250,7 @@ def test_an_in_place_migration_is_no_failover(patroni: str, tmp_path) -> None:
     certificates = make_cluster_certificates(tmp_path, [HOST, "localhost"])
     flags = ("--bcrypt-cost=4", "--client-cert-auth=false")
     with Cluster(3, certificates=certificates, flags=flags, start=False) as cluster, ExitStack() as stack:
-        for member in cluster.members:
-            member.executable = tool("etcd-3.5")
-            member.start(wait=False)
+        start_as_etcd(cluster)
         for _ in range(6):
             cluster.hand_over(cluster.members[cluster.follower()])
         guarded = Guarded(cluster, patroni)
@@ -269,21 +284,14 @@ def test_a_switch_to_a_standby_is_no_failover(tmp_path) -> None:
     files = make_cluster_certificates(tmp_path, [HOST, "localhost"])
     flags = ("--bcrypt-cost=4", "--client-cert-auth=false")
     with Cluster(3, certificates=files, flags=flags, start=False) as source, ExitStack() as stack:
-        for member in source.members:
-            member.executable = tool("etcd-3.5")
-            member.start(wait=False)
+        start_as_etcd(source)
         for _ in range(6):
             source.hand_over(source.members[source.follower()])
         balancer = stack.enter_context(Balancer(source.members[0].port))
         guarded = Guarded(source, PATRONIS[-1], through=SimpleNamespace(certificates=files, members=[balancer]))
         stack.callback(guarded.close)
-        login = (f"cacert={files.ca}", f"cert={files.client.cert}", f"key={files.client.key}",
-                 f"user=root:{ROOT_PASSWORD}")
-        standby = stack.enter_context(Cluster(3, certificates=files, flags=(
-            *flags, "--martlet-anonymous-status", f"--martlet-standby-of={source.endpoints}",
-            *(f"--martlet-standby-{each}" for each in login))))
-        promote = ("promote", "--renewal-interval=2s", "--quiet-period=1s", f"--endpoints={standby.endpoints}",
-                   *(f"--{each}" for each in login))
+        standby, at = start_standby(source, stack)
+        promote = ("promote", "--renewal-interval=2s", "--quiet-period=1s", *at)
         postgres = guarded.postgres
         primary, held = postgres.wait_healthy(), guarded.leader_key()
         before = primary.state()
@@ -311,18 +319,11 @@ def test_a_move_to_a_forwarding_standby_is_no_failover(patroni: str, tmp_path) -
     files = make_cluster_certificates(tmp_path, [HOST, "localhost"])
     flags = ("--bcrypt-cost=4", "--client-cert-auth=false")
     with Cluster(3, certificates=files, flags=flags, start=False) as source, ExitStack() as stack:
-        for member in source.members:
-            member.executable = tool("etcd-3.5")
-            member.start(wait=False)
+        start_as_etcd(source)
         source.wait_agreed()
         guarded = Guarded(source, patroni)
         stack.callback(guarded.close)
-        login = (f"cacert={files.ca}", f"cert={files.client.cert}", f"key={files.client.key}",
-                 f"user=root:{ROOT_PASSWORD}")
-        standby = stack.enter_context(Cluster(3, certificates=files, flags=(
-            *flags, "--martlet-anonymous-status", f"--martlet-standby-of={source.endpoints}",
-            *(f"--martlet-standby-{each}" for each in login))))
-        at = (f"--endpoints={standby.endpoints}", *(f"--{each}" for each in login))
+        standby, at = start_standby(source, stack)
         promote = ("promote", "--quiet-period=5s", "--renewal-interval=2s", "--wait=25s", *at)
         wait_until(lambda: martlet("forward", "on", "--yes", *at, status=None).returncode == 0, "forwarding")
         postgres = guarded.postgres
