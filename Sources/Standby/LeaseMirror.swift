@@ -7,7 +7,6 @@ internal import Storage
 
 /// The leases of one session.
 final class LeaseMirror {
-    private static let leasesPerStep = 100
     private let store: StandbyStore
     private let source: SourceClient
     /// The stored TTLs by lease ID.
@@ -59,8 +58,9 @@ final class LeaseMirror {
         try store.apply(leases: [], removed: stored.map(\.id).filter { !listed.contains($0) })
         let wanted = readsAll ? ids : ids.filter { known[$0] == nil }
         var leases: [SourceLease] = []
-        for start in stride(from: 0, to: wanted.count, by: Self.leasesPerStep) {
-            let step = try source.leases(Array(wanted[start...].prefix(Self.leasesPerStep)))
+        for start in stride(from: 0, to: wanted.count, by: SourceClient.leasesPerPipeline) {
+            let step = try source.leases(
+                Array(wanted[start...].prefix(SourceClient.leasesPerPipeline)))
             try apply(step)
             leases += step
             try meanwhile()

@@ -62,15 +62,17 @@ struct UserMirror {
         return try spooling(try client.snapshot(meanwhile: meanwhile).users)
     }
 
+    private func ownUsers() throws(StandbyFailure) -> AuthState {
+        try store.read { (keys, _) throws(StorageError) in try AuthState.read(on: keys.connection) }
+    }
+
     private func names(_ list: Method) throws(StandbyFailure) -> [[UInt8]] {
         (try source.call(list) as SourceNames).names.map(\.array)
     }
 
     /// Throws unless the source has the users that a former primary has changed, which no key would reveal.
     func requireOwnUsers() throws(StandbyFailure) {
-        let ours = try store.read { (keys, _) throws(StorageError) in
-            try AuthState.read(on: keys.connection)
-        }
+        let ours = try ownUsers()
         guard ours.revision > 1 else { return }
         let isOlder =
             if let theirs = try source.authStatus() {
@@ -85,9 +87,7 @@ struct UserMirror {
 
     /// Returns nil if only a snapshot can tell.
     func hasChanged() throws(StandbyFailure) -> Bool? {
-        let ours = try store.read { (keys, _) throws(StorageError) in
-            try AuthState.read(on: keys.connection)
-        }
+        let ours = try ownUsers()
         if let theirs = try source.authStatus() {
             // Only enabling authentication keeps the auth revision, so the pair never decreases.
             let (current, copied) = (

@@ -43,7 +43,7 @@ final class SourceLink {
 
     let endpoint: EndpointURL
     private let connection: any RelayConnection
-    private let settings: StandbySettings
+    private let loginRequest: [UInt8]?
     private(set) var token = ""
     private var needsLogin: Bool
     private var lastLogin: Tick
@@ -60,8 +60,10 @@ final class SourceLink {
         _ connection: any RelayConnection, to endpoint: EndpointURL, _ settings: StandbySettings,
         now: Tick
     ) {
-        (self.connection, self.endpoint, self.settings) = (connection, endpoint, settings)
-        (needsLogin, lastLogin, nextHeartbeat, confirmed) = (!settings.user.isEmpty, now, now, now)
+        (self.connection, self.endpoint, loginRequest) = (
+            connection, endpoint, settings.loginRequest
+        )
+        (needsLogin, lastLogin, nextHeartbeat, confirmed) = (loginRequest != nil, now, now, now)
     }
 
     var isReady: Bool { sourceRevision != nil && !needsLogin }
@@ -72,9 +74,7 @@ final class SourceLink {
 
     /// Logs in again after the source has rejected `token`; returns false if a login cannot help.
     func renew(_ token: String, after status: RPCStatus) -> Bool {
-        guard !settings.user.isEmpty,
-            status.isAny(of: .invalidAuthToken, .authRevisionOld, .userNameEmpty)
-        else { return false }
+        guard loginRequest != nil, status.asksForLogin else { return false }
         if token == self.token { needsLogin = true }
         return true
     }
@@ -108,12 +108,9 @@ final class SourceLink {
     }
 
     private func sendOwnCall(at revision: Int64, now: Tick) {
-        if needsLogin {
-            let login = AuthenticateRequest.with {
-                ($0.name, $0.password) = (settings.user, settings.password)
-            }
+        if needsLogin, let loginRequest {
             (own, lastLogin) = ((.authenticate, revision), now)
-            connection.send(Self.ownNumber, .authenticate, login.encoded(), token: "")
+            connection.send(Self.ownNumber, .authenticate, loginRequest, token: "")
         } else if now >= nextHeartbeat {
             (own, nextHeartbeat) = (
                 (.range, revision), now.advanced(milliseconds: Self.heartbeatMilliseconds)

@@ -22,7 +22,7 @@ final class SourceClient {
     /// A wait is interrupted this often to read the watch.
     private static let sliceMilliseconds: UInt64 = 50
     private static let watchdogMilliseconds: (interval: UInt64, timeout: UInt64) = (500, 2000)
-    private static let leasesPerPipeline = 100
+    static let leasesPerPipeline = 100
 
     /// A linearizable read that returns only the header.
     static let probe = RangeRequest.with { ($0.key, $0.countOnly) = ([0], true) }.encoded()
@@ -50,15 +50,11 @@ final class SourceClient {
     var hasToken: Bool { !token.isEmpty }
 
     private func logIn() throws(StandbyFailure) {
-        let settings = store.options.settings
-        guard !settings.user.isEmpty else { return }
+        guard let request = store.options.settings.loginRequest else { return }
         token = ""
-        let request = AuthenticateRequest.with {
-            ($0.name, $0.password) = (settings.user, settings.password)
-        }
         do throws(StandbyFailure) {
             token =
-                (try attempt(.authenticate, request.encoded(), 4 * Self.callMilliseconds)
+                (try attempt(.authenticate, request, 4 * Self.callMilliseconds)
                 as LoginToken).token
             store.cost.logins += 1
         } catch .refused(let status) {
@@ -75,7 +71,7 @@ final class SourceClient {
         do throws(StandbyFailure) {
             return try attempt(method, request, milliseconds)
         } catch .refused(let status)
-            where status.isAny(of: .invalidAuthToken, .authRevisionOld, .userNameEmpty)
+            where status.asksForLogin
         {
             try logIn()
             return try attempt(method, request, milliseconds)
