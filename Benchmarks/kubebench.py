@@ -25,6 +25,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from disks import models
+
 HERE = Path(__file__).resolve().parent
 BUILD = HERE.parent / ".build"
 TOOLS = Path(os.environ.get("PEER_PREFIX") or Path.home() / ".cache/etcd-peer") / "bin"
@@ -103,7 +105,7 @@ class Workload(NamedTuple):
     arguments: str
 
 
-def workloads(scale: float, kind: str, duration: int | None) -> dict[str, Workload]:
+def workloads(scale: float, kind: str, duration: int | None, disk: models.Disk | None) -> dict[str, Workload]:
     def scaled(count: int, minimum: int = 1) -> int:
         return max(minimum, round(count * scale))
 
@@ -117,8 +119,8 @@ def workloads(scale: float, kind: str, duration: int | None) -> dict[str, Worklo
     return {
         "A": shapes(3, scaled(20_000), 16384, scaled(50_000), "load update watch get list"),
         "B": shapes(1, scaled(500_000), 475, scaled(200_000), "load update compact delete"),
-        "C": Workload(f"kube-apiserver, {nodes:,} nodes, {seconds:,} s",
-                      f"--idle 0 --nodes {nodes} --resident {scaled(500)} --load {seconds}"),
+        "C": Workload(f"kube-apiserver, {nodes:,} nodes, {seconds:,} s" + (f", disk {disk}" if disk else ""),
+                      f"--idle 0 --nodes {nodes} --resident {scaled(500)} --load {seconds} --disk {disk or 'none'}"),
         "D": shapes(3, scaled(15_000), 21_000, 0, "load"),
     }
 
@@ -212,6 +214,7 @@ def parse_arguments() -> argparse.Namespace:
     add("-r", "--repeats", type=int, default=1, help="runs per server and workload; the table shows medians")
     add("-d", "--out", type=Path, metavar="DIR", help="new directory for results (default: under .build/bench)")
     add("--seconds", type=int, help="duration of C's load (default: 480, multiplied by --scale)")
+    add("--disk", type=models.parse, help=f"modelled disk of C's members: {models.CHOICES}")
     add("--kind", choices=("object", "random"), default="object", help="values, except in C; random is incompressible")
     add("--kube-bin", type=Path, metavar="DIR", help="directory with kube-apiserver; without it, C is skipped")
     add("--table", type=Path, metavar="FILE", help="run nothing; print the table of an earlier results.jsonl")
@@ -219,6 +222,8 @@ def parse_arguments() -> argparse.Namespace:
     args.workloads = list(dict.fromkeys(args.workloads.upper().split(",")))
     if not set(args.workloads) <= set(ROWS):
         parser.error("the workloads are A, B, C and D")
+    if args.disk and args.workloads != ["C"]:
+        parser.error("--disk applies only to workload C; add -w C")
     if not 0 < args.scale < float("inf") or args.repeats < 1 or (args.seconds is not None and args.seconds < 1):
         parser.error("--scale, --repeats and --seconds must be positive")
     return args
@@ -231,9 +236,11 @@ def program(path: str | Path) -> Path:
 
 
 def prepare(args: argparse.Namespace) -> dict[str, Path]:
-    """Checks the arguments, then installs and builds what is missing. Returns the servers by name, etcd first."""
+    """Checks what the workloads need, then returns the servers."""
     if os.geteuid() != 0:
         sys.exit("bench: the Kubernetes workloads need root, for loop devices and network namespaces")
+    if args.disk and (missing := models.missing()):
+        sys.exit(f"bench: a modelled disk needs {missing}")
     if "C" in args.workloads and not args.kube_bin:
         say("skipping workload C: it needs KUBE_BIN=DIR (--kube-bin), a directory with kube-apiserver")
         args.workloads.remove("C")
@@ -244,6 +251,11 @@ def prepare(args: argparse.Namespace) -> dict[str, Path]:
         needed += ["ip", "nft", "unshare", "openssl", str(args.kube_bin.absolute() / "kube-apiserver")]
     for path in needed:
         program(path)
+    return find_servers(args)
+
+
+def find_servers(args: argparse.Namespace) -> dict[str, Path]:
+    """Checks the arguments, then installs and builds what is missing. Returns the servers by name, etcd first."""
     servers = {PEER: program(args.peer) if args.peer else TOOLS / "etcd"}
     if args.martlet != "none":
         servers["martlet"] = program(args.martlet) if args.martlet else BUILD / "release/martlet"
@@ -269,7 +281,7 @@ def main() -> int:
         print(table([json.loads(line) for line in args.table.read_text().splitlines()]))
         return 0
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    servers, sized = prepare(args), workloads(args.scale, args.kind, args.seconds)
+    servers, sized = prepare(args), workloads(args.scale, args.kind, args.seconds, args.disk)
     versions = {name: execute([binary, "--version"])[1].partition("\n")[0] for name, binary in servers.items()}
     out = args.out or BUILD / "bench" / time.strftime("kubernetes-%Y%m%d-%H%M%S")
     out.mkdir(parents=True)

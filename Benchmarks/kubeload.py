@@ -2,7 +2,7 @@
 """kubeload.py: simulates nodes and pods against a real kube-apiserver, and measures the resource use of its store.
 Belongs here: the objects, the request schedule and the counters. Never here: ratios between servers (kubebench.py).
 
-    kubeload.py run --store PATH --kube-bin DIR --out DIR [--faults N] [--images DIR]
+    kubeload.py run --store PATH --kube-bin DIR --out DIR [--faults N] [--images DIR [--disk MODEL]]
     kubeload.py table DIR...
 
 The store is any program that takes etcd's flags. Three members run with TLS. Phases:
@@ -14,7 +14,8 @@ The store is any program that takes etcd's flags. Three members run with TLS. Ph
 
 Needs root, openssl, ip, nft and unshare. It runs in its own network and mount namespaces, and everything listens on
 loopback. With --images, each member has its own ext4 file system on a loop device, whose counters give the bytes
-written, including the journal. /proc/PID/io overstates them, because it counts whole folios.
+written, including the journal. /proc/PID/io overstates them, because it counts whole folios. With --disk, each of
+those devices is a modelled slow disk (models.py).
 """
 
 import argparse
@@ -41,6 +42,8 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
+
+from disks import models
 
 API_PORT = 6443
 TOKEN = "kubeload"
@@ -130,7 +133,7 @@ class Member(Process):
             with tempfile.NamedTemporaryFile(dir=args.images) as image:  # freed on unmount
                 image.truncate(2 << 30)
                 sh("mkfs.ext4", "-q", "-b", 4096, "-E", "lazy_itable_init=0,lazy_journal_init=0", image.name)
-                sh("mount", "-o", "loop", image.name, self.home)
+                models.mount(image.name, self.home, args.disk)
             number = self.home.stat().st_dev
             self.device = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}/stat")
         client, peer = f"https://127.0.0.1:{n}2379", f"https://127.0.0.1:{n}2380"
@@ -629,6 +632,8 @@ def faults(members: list[Member], player: Player, cluster: Cluster, args: argpar
 
 
 def run(args: argparse.Namespace) -> None:
+    if args.disk and (missing := models.missing() if args.images else "--images"):
+        sys.exit(f"--disk needs {missing}")
     if not os.environ.get("KUBELOAD_INSIDE"):
         os.execvpe("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv],
                    os.environ | {"KUBELOAD_INSIDE": "1"})
@@ -777,6 +782,7 @@ def main() -> None:
     one.add_argument("--kube-bin", type=Path, required=True, help="directory with kube-apiserver and the controllers")
     one.add_argument("--out", type=Path, required=True, help="new directory for logs and result.json")
     one.add_argument("--images", type=Path, help="directory for the members' disk images; without it they share --out")
+    one.add_argument("--disk", type=models.parse, help=f"model for the disk images: {models.CHOICES}")
     one.add_argument("--stacked", action="store_true", help="give the API server only one member, as kubeadm does")
     one.add_argument("--keep", action="store_true", help="keep the data directories")
     for name, default, text in (

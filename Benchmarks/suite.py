@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """suite.py: runs all comparisons with etcd, then prints their tables and a summary in Markdown.
-Belongs here: the parts of `make bench`, and the summary's rows. Never here: measuring (run.sh, kubebench.py).
+Belongs here: the parts of `make bench`, and the summary's rows. Never here: measuring (run.sh, kubebench.py,
+diskbench.py).
 
   node      the workloads of bench.py on a single node, with large lists and API v2
   cluster   the same on three members with TLS, and the floor
@@ -9,6 +10,12 @@ Belongs here: the parts of `make bench`, and the summary's rows. Never here: mea
   A, B      Kubernetes-sized objects; they run once and need root
   C         a real kube-apiserver; needs root and --kube-bin
   D         small puts during a bulk load; needs root
+
+These run on modelled slow disks, and need root, /dev/fuse and libfuse3-dev:
+
+  card, cloud      maintenance on an SD card and on a cloud volume, beside a client that sends small puts
+  C-card, C-cloud  C on those disks; they need --kube-bin
+  growth           a new member with ten times the data, without etcd; runs once
 
 A part with a failed run has no results in the summary, and makes the exit status 1.
 """
@@ -26,11 +33,17 @@ from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
 
+import diskbench
 import kubebench
+from disks import models
 from kubebench import BUILD, HERE, Line, execute, number, program, ratio, say
 from summary import MAX_OTHER, other
 
-PARTS = ["node", "cluster", "bigdata", "snapshot", *kubebench.ROWS]
+API_SERVER_PARTS = ["C", *(f"C-{disk}" for disk in models.MODELS)]
+DISK_PARTS = [*diskbench.PARTS, *API_SERVER_PARTS[1:]]
+# These print Markdown tables, which also list what failed.
+ROOT_PARTS = [*kubebench.ROWS, *DISK_PARTS]
+PARTS = ["node", "cluster", "bigdata", "snapshot", *ROOT_PARTS]
 
 
 class Row(NamedTuple):
@@ -39,6 +52,17 @@ class Row(NamedTuple):
     workload: str | None
     unit: str
     value: Callable[[Line], float]
+
+
+def disk_rows(disk: str) -> list[Row]:
+    name, transaction = models.TITLES[disk], kubebench.TRANSACTION
+    fields = [("load", "max_ms"), ("load", "seconds"), ("add-member", "seconds"), ("add-member", "max_ms"),
+              ("snapshot", "seconds"), ("compact", "max_ms")]
+    return [
+        *(Row(f"{name}, {diskbench.title(step, key)}", disk, step, diskbench.MEASURES[key][1], itemgetter(key))
+          for step, key in fields),
+        Row(f"{name}, kube-apiserver: {transaction.title}", f"C-{disk}", "C", transaction.unit, transaction.value),
+    ]
 
 
 def summary_rows(keys: int) -> list[Row]:
@@ -58,6 +82,7 @@ def summary_rows(keys: int) -> list[Row]:
             lambda line: statistics.median(line["snapshot_save_s"])),
         Row("throughput of large lists (higher is better)", "node", "range-large", "lists/s", itemgetter("ops_s")),
         Row("get of API v2, against etcd 3.5: CPU", "node", "v2-get", "us", cpu),
+        *(row for disk in models.MODELS for row in disk_rows(disk)),
     ]
 
 
@@ -99,7 +124,9 @@ def command(part: str, args: argparse.Namespace) -> list[object]:
     common = ["-m", args.martlet, "-d", args.out / part, *(["-e", args.peer] if args.peer else [])]
     others = [f"{name}={binary}" for name, binary in args.others.items()]
     run = [HERE / "run.sh", *common, "-r", args.repeats, "-s", args.scale, *(f"-v{server}" for server in others)]
-    kube = [HERE / "kubebench.py", *common, "-w", part, *others]
+    kube = [HERE / "kubebench.py", *common, "-w", part.partition("-")[0], *others]
+    api_server = [*kube, "-r", args.repeats, "--kube-bin", args.kube_bin, "--seconds", args.seconds]
+    maintenance = [HERE / "diskbench.py", part, *others, *common, "-s", args.scale]
     return {
         "node": [*run, "-k", 0, "-w", args.workloads],
         "cluster": ["env", f"PEER_FLOOR={args.out / 'floor'}", *run, "-c", "3ntls-split", "-w", args.workloads],
@@ -107,8 +134,13 @@ def command(part: str, args: argparse.Namespace) -> list[object]:
         "snapshot": [*run, "-w", "none", "-k", 0, "-S", args.keys],
         "A": [*kube, "-s", args.scale],
         "B": [*kube, "-s", args.scale],
-        "C": [*kube, "-r", args.repeats, "--kube-bin", args.kube_bin, "--seconds", args.seconds],
+        "C": api_server,
         "D": [*kube, "-r", args.repeats],
+        "card": [*maintenance, "-r", args.repeats],
+        "cloud": [*maintenance, "-r", args.repeats],
+        "growth": maintenance,
+        "C-card": [*api_server, "--disk", "card"],
+        "C-cloud": [*api_server, "--disk", "cloud"],
     }[part]
 
 
@@ -118,14 +150,16 @@ def select_parts(args: argparse.Namespace) -> list[str]:
     for part in dict.fromkeys(args.parts.split(",") if args.parts else ["node"] if args.workloads else PARTS):
         if part not in PARTS:
             sys.exit(f"bench: unknown part {part}; choose from {', '.join(PARTS)}")
-        if part in kubebench.ROWS and os.geteuid() != 0:
+        if part in ROOT_PARTS and os.geteuid() != 0:
             missing = "root"
-        elif part == "C" and not args.kube_bin:
+        elif part in API_SERVER_PARTS and not args.kube_bin:
             missing = "KUBE_BIN=DIR (--kube-bin)"
+        elif part in DISK_PARTS and (absent := models.missing()):
+            missing = absent
         else:
             parts.append(part)
             continue
-        if args.parts or args.kube_bin:
+        if args.parts or (part == "C" and args.kube_bin):
             sys.exit(f"bench: part {part} needs {missing}")
         say(f"skipping part {part}: it needs {missing}")
     return parts
@@ -140,10 +174,11 @@ def parse_arguments() -> argparse.Namespace:
     add("-p", "--parts", metavar="node,C", help="parts to run (default: all, or node if -w is given)")
     add("-w", "--workloads", default="", metavar="a,b", help="workloads of node and cluster; see bench.py --list")
     add("-r", "--repeats", type=int, default=3, help="interleaved runs per server (default: 3)")
-    add("-s", "--scale", type=float, default=1, help="multiplies the operations of node, cluster, A and B")
+    add("-s", "--scale", type=float, default=1,
+        help="multiplies the operations of node, cluster, A and B, and the objects of card, cloud and growth")
     add("-k", "--keys", type=int, default=1_000_000, help="keys of bigdata and snapshot (default: a million)")
     add("-d", "--out", type=Path, metavar="DIR", help="new directory for results (default: under .build/bench)")
-    add("--seconds", type=int, default=480, help="duration of C's load (default: 480)")
+    add("--seconds", type=int, default=480, help="duration of the load of C, C-card and C-cloud (default: 480)")
     add("--kube-bin", type=Path, metavar="DIR", help="directory with kube-apiserver")
     args = parser.parse_intermixed_args()
     if min(args.repeats, args.scale, args.seconds) <= 0 or args.keys < 0:
@@ -182,8 +217,10 @@ def main() -> int:
         if status:
             failed.append(part)
             print(output, file=sys.stderr)
-        elif output:
-            text += f"## {part}\n\n" + (f"{output}\n" if part in kubebench.ROWS else f"```\n{output}```\n\n")
+        if output and part in ROOT_PARTS:
+            text += f"## {part}\n\n{output}\n"
+        elif output and not status:
+            text += f"## {part}\n\n```\n{output}```\n\n"
     version = execute([args.peer or kubebench.TOOLS / "etcd", "--version"])[1].partition("\n")[0]
     text += f"## Summary\n\n{summary(args, failed)}\n\nRuns per median: {args.repeats}. {version}.\n"
     if disturbed := sum(is_disturbed(line) for part in parts for line in results(args.out / part)):
