@@ -108,6 +108,11 @@ public final class BoltTreeWriter {
     private var lastKey: [UInt8] = []
     private var isEmpty = true
 
+    /// Entries of a few kilobytes share a leaf and its overflow pages, as bbolt lets them, or a fifth would be padding.
+    private static let leafEntriesMin = 4
+    /// A leaf of this size has little padding, and more entries would only take memory.
+    private static let sharedLeafBytesMax = 64 << 10
+
     fileprivate init(_ file: BoltWriter, name: [UInt8]?) {
         self.file = file
         self.name = name
@@ -155,7 +160,9 @@ public final class BoltTreeWriter {
     }
 
     private func flushIfFull(_ dataBytes: Int) {
-        if levels[0].count > 0, !levels[0].hasSpace(for: dataBytes) { flush(0) }
+        let isSparse =
+            levels[0].count < Self.leafEntriesMin && levels[0].byteCount < Self.sharedLeafBytesMax
+        if !isSparse, !levels[0].hasSpace(for: dataBytes) { flush(0) }
     }
 
     /// Writes a page and adds it to its parent, flushing the parent first if that is full.
