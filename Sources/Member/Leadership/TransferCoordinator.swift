@@ -5,6 +5,7 @@
 
 internal import Etcd
 internal import Raft
+internal import Storage
 
 /// Owns the leadership transfer in progress; a method that begins one returns the input to pass to Raft.
 final class TransferCoordinator: ReplicaPart {
@@ -92,8 +93,11 @@ final class TransferCoordinator: ReplicaPart {
             let isBehind =
                 progress.mode != .replicating || resources.diskSpace.isFull(voter)
                 || candidacy.isUnfit
-            // A member that has just hung still counts as active.
-            let priority = node.isResponsive(voter) ? candidacy.priority : .min
+            // A member that has just hung still counts as active, and one that is catching up as replicating.
+            let lag =
+                log.bytes(after: progress.match.rawValue) - log.bytes(after: node.commit.rawValue)
+            let isReady = node.isResponsive(voter) && lag <= ReplicaLimits.bytesPerBatchMax
+            let priority = isReady ? candidacy.priority : .min
             // After a fault, a target that has given the leadership back must not get it again for its priority.
             let rank = -transfers.rank(of: voter)
             let merit = (

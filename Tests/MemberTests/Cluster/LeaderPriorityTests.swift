@@ -88,6 +88,20 @@ import Testing
         #expect(world.leader == 2 && world[2].status.term == term)
     }
 
+    @Test("a leader that stops passes over a preferred member that is catching up")
+    func lagging() throws {
+        let world = try world()
+        world.writeMilliseconds[2] = 5000
+        for key in 0..<7 {
+            let value = (0..<100_000).map {
+                String(UInt64(key << 20 + $0) &* 0x9e37_79b9_7f4a_7c15, radix: 36)
+            }.joined()
+            _ = world.ask(0, .put("k\(key)", value))
+        }
+        stop(world)
+        #expect(world.leader == 1)
+    }
+
     @Test("a leader that stops passes over a preferred member that has just hung")
     func hung() throws {
         let world = try world()
