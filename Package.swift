@@ -73,7 +73,7 @@ let package = Package(
         .systemLibrary(name: "CMalloc", path: "Sources/CMalloc"),
         // The next four wrap the C library. They are compiled, and their headers include no system header: Swift
         // would otherwise attribute types such as `timespec` to whichever module it happened to load first.
-        // statfs and fallocate.
+        // fallocate, sync_file_range and other calls that Glibc hides from Swift.
         .target(name: "CFileSystem", path: "Sources/CFileSystem"),
         // SRV records for --discovery-srv: getaddrinfo has addresses only.
         .target(

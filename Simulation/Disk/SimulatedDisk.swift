@@ -386,6 +386,11 @@ private final class SimulatedFile: DiskFile, @unchecked Sendable {
         inode.truncate(to: Int(size))
     }
 
+    func allocate(_ size: UInt64) throws(DiskError) -> Bool {
+        try write([UInt8](repeating: 0, count: Int(size)), at: 0)
+        return true
+    }
+
     func sync() throws(DiskError) {
         try checkOpen()
         try disk.sync(path, inode)

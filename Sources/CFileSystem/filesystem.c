@@ -4,17 +4,9 @@
 #include "filesystem.h"
 
 #include <fcntl.h>
-#include <linux/magic.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
-#include <sys/vfs.h>
 #include <unistd.h>
-
-int file_is_in_memory(int descriptor) {
-  struct statfs status;
-  if (fstatfs(descriptor, &status) != 0) return 0;
-  return status.f_type == TMPFS_MAGIC || status.f_type == RAMFS_MAGIC;
-}
 
 int file_allocate(int descriptor, long long bytes) {
   return fallocate(descriptor, 0, 0, bytes);
@@ -25,8 +17,9 @@ long file_read_cached(int descriptor, void *buffer, unsigned long bytes, long lo
   return preadv2(descriptor, &part, 1, offset, RWF_NOWAIT);
 }
 
-int file_write_back(int descriptor) {
-  return sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+int file_write_back(int descriptor, int waits) {
+  const unsigned wait = waits ? SYNC_FILE_RANGE_WAIT_AFTER : SYNC_FILE_RANGE_WAIT_BEFORE;
+  return sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WRITE | wait);
 }
 
 int file_exchange(const char *one, const char *other) {

@@ -130,6 +130,21 @@ struct DiskPosixTests {
         }
     }
 
+    @Test("renameIfLocal replaces a file, but neither replaces nor moves a link")
+    func renameIfLocal() throws {
+        let directory = try TemporaryDirectory()
+        let path = directory.path
+        for name in ["new", "old", "elsewhere"] {
+            try Self.write(name, to: disk.open("\(path)/\(name)", create: true), at: 0)
+        }
+        #expect(symlink("elsewhere", path + "/link") == 0)
+        #expect(try !disk.renameIfLocal(path + "/new", to: path + "/link"))
+        #expect(try !disk.renameIfLocal(path + "/link", to: path + "/old"))
+        #expect(try disk.renameIfLocal(path + "/new", to: path + "/old"))
+        #expect(try disk.list(path) == ["elsewhere", "link", "old"])
+        #expect(try Self.read(9, from: disk.open(path + "/old", create: false), at: 0) == "new")
+    }
+
     @Test("files are 0600, directories 0700, and making one twice is no error")
     func modes() throws {
         let directory = try TemporaryDirectory()

@@ -6,14 +6,14 @@ internal import Formatting
 internal import Glibc
 internal import Member
 internal import Offline
-internal import Storage
+package import Storage
 
 /// Stores archive files below a root directory; each is written under a temporary name and then renamed.
 package final class DirectoryArchive: ArchiveStore {
     package static let fileBytesMax = 64 << 20
 
     package let location: String
-    private let disk = PosixDisk()
+    private let disk: any Disk
     private let writer: UInt64
     private let spareBytes: () -> UInt64
     /// The last file written to each folder, and the folder's modification time just afterward.
@@ -22,9 +22,12 @@ package final class DirectoryArchive: ArchiveStore {
     /// - Parameters:
     ///   - writer: an ID that keeps the temporary files of different members apart in a shared directory.
     ///   - spareBytes: the free space that a write must leave.
-    package init(_ root: String, writer: UInt64 = 0, spareBytes: @escaping () -> UInt64 = { 0 }) {
+    package init(
+        _ root: String, disk: any Disk = PosixDisk(), writer: UInt64 = 0,
+        spareBytes: @escaping () -> UInt64 = { 0 }
+    ) {
         location = root.hasSuffix("/") ? root : root + "/"
-        (self.writer, self.spareBytes) = (writer, spareBytes)
+        (self.disk, self.writer, self.spareBytes) = (disk, writer, spareBytes)
     }
 
     package func list(_ folder: String, after: String, before: String?) throws(ArchiveError)

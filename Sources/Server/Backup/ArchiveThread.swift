@@ -44,7 +44,7 @@ final class ArchiveThread: @unchecked Sendable {
     private static let logHoldBytesMin = 256 << 20
 
     init(
-        _ configuration: Configuration, _ store: OpenedStore, member: MemberID,
+        _ configuration: Configuration, _ store: OpenedStore, disk: any Disk, member: MemberID,
         checkpoints: CheckpointWork, inbox: ReplicaInbox, clocks: PeerClocks,
         metrics: ArchiveMetrics,
         logger: Logger, isDesignatedWriter: @escaping @Sendable () -> Bool
@@ -63,7 +63,7 @@ final class ArchiveThread: @unchecked Sendable {
             return
         }
         let archive = try Self.archive(
-            configuration, writer: member.rawValue, stopping: aborting, logger)
+            configuration, on: disk, writer: member.rawValue, stopping: aborting, logger)
         var settings = ArchiverSettings(
             rpoMilliseconds: UInt64(backup.rpo.milliseconds),
             retentionSeconds: backup.retention.components.seconds,
@@ -85,15 +85,17 @@ final class ArchiveThread: @unchecked Sendable {
     }
 
     private static func archive(
-        _ configuration: Configuration, writer: UInt64, stopping: StopSignal, _ logger: Logger
+        _ configuration: Configuration, on disk: any Disk, writer: UInt64, stopping: StopSignal,
+        _ logger: Logger
     ) throws(NodeError) -> any ArchiveStore {
         let (backup, data) = (configuration.backup, configuration.dataDirectory)
         guard
             var bucket = try backup.openBucket(
                 partBytes: configuration.memoryBudget.uploadPartBytes)
         else {
-            return DirectoryArchive("\(backup.directory)/\(ArchiveLocation.folder)", writer: writer)
-            {
+            return DirectoryArchive(
+                "\(backup.directory)/\(ArchiveLocation.folder)", disk: disk, writer: writer
+            ) {
                 PosixDisk().sharesSpace(backup.directory, with: data)
                     ? BackupWriter.storeReserveBytes : BackupWriter.reserveBytes
             }

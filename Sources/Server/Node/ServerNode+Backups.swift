@@ -9,7 +9,7 @@ internal import Storage
 
 extension ServerNode {
     static func backups(
-        _ configuration: Configuration, _ identity: Identity, _ pages: PageStore,
+        _ configuration: Configuration, _ identity: Identity, _ pages: PageStore, _ disk: PacedDisk,
         _ status: SharedStatus, _ metrics: Metrics, _ logger: Logger
     ) throws(NodeError) -> BackupScheduler? {
         guard let backupMetrics = metrics.backup else { return nil }
@@ -18,7 +18,8 @@ extension ServerNode {
         let isDesignatedWriter = designatedWriterCheck(configuration, identity, status)
         return BackupScheduler(
             settings: configuration.backup, identity: identity, pages: pages,
-            dataDirectory: configuration.dataDirectory, uploader: uploader, metrics: backupMetrics,
+            dataDirectory: configuration.dataDirectory, disk: disk.forBackups, uploader: uploader,
+            metrics: backupMetrics,
             logger: logger,
             mayBeStale: { status.leader == nil || status.isStalled },
             gapStart: { [standby = metrics.standby] in standby.report.record.gapStart },
@@ -27,11 +28,12 @@ extension ServerNode {
 
     static func archive(
         _ configuration: Configuration, _ identity: Identity, _ store: OpenedStore,
-        _ checkpoints: CheckpointWork,
+        _ disk: PacedDisk, _ checkpoints: CheckpointWork,
         _ inbox: ReplicaInbox, _ clocks: PeerClocks, _ metrics: Metrics, _ logger: Logger
     ) throws(NodeError) -> ArchiveThread {
         try ArchiveThread(
-            configuration, store, member: identity.member, checkpoints: checkpoints, inbox: inbox,
+            configuration, store, disk: disk.forBackups, member: identity.member,
+            checkpoints: checkpoints, inbox: inbox,
             clocks: clocks, metrics: metrics.archive, logger: logger,
             isDesignatedWriter: designatedWriterCheck(configuration, identity, inbox.status))
     }

@@ -81,7 +81,7 @@ extension ServerNode {
     }
 
     static func snapshots(
-        _ configuration: Configuration, _ opened: OpenedStore, _ disk: TimedDisk,
+        _ configuration: Configuration, _ opened: OpenedStore, _ disk: PacedDisk,
         _ directory: DataDirectory, _ metrics: Metrics, _ inbox: ReplicaInbox, _ logger: Logger,
         _ ended: @escaping @Sendable (NodeExitReason) -> Void
     ) -> SnapshotExchange {
@@ -106,8 +106,16 @@ extension ServerNode {
         }
     }
 
+    /// The disk of a running member, which is measured and paced.
+    static func disk(of directory: DataDirectory, _ metrics: Metrics, _ logger: Logger) -> PacedDisk
+    {
+        let timed = TimedDisk(
+            directory.disk, logDirectory: directory.logPath, metrics: metrics.disk, logger: logger)
+        return PacedDisk(timed, logDirectory: directory.logPath, logSyncs: LogSyncs())
+    }
+
     static func openStore(
-        in directory: DataDirectory, on disk: TimedDisk, _ settings: ReplicaSettings
+        in directory: DataDirectory, on disk: PacedDisk, _ settings: ReplicaSettings
     ) throws(NodeError) -> OpenedStore {
         try storing(in: directory) { () throws(StorageError) in
             try OpenedStore(

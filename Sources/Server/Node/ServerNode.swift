@@ -100,17 +100,17 @@ final class ServerNode {
         let stored = try ServerNode.claim(configuration, directory, autoJoin, client, logger)
         (identity, metrics) = (stored.identity, ServerNode.metrics(configuration, stored.identity))
         startedWithPeers = stored.initialMembers.count + stored.peers.count > 1
-        let disk = TimedDisk(directory, metrics: metrics.disk, logger: logger)
+        let disk = ServerNode.disk(of: directory, metrics, logger)
         var settings = ServerNode.settings(configuration, stored, nodeLoops.group, clocks)
         let opened = try ServerNode.openStore(in: directory, on: disk, settings)
         settings.member.peerURLs = configuration.listedURLs(stored, opened.pages, logger)
         (pages, log, group, loops) = (opened.pages, opened.log, nodeLoops.group, nodeLoops.set)
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
-        backups = try ServerNode.backups(configuration, identity, pages, status, metrics, logger)
+        backups = try Self.backups(configuration, identity, pages, disk, status, metrics, logger)
         let checkpoints = Self.checkpoints(configuration, settings, opened, inbox, backups, logger)
         checkpointer = Checkpointer(checkpoints)
         archive = try ServerNode.archive(
-            configuration, identity, opened, checkpoints, inbox, clocks, metrics, logger)
+            configuration, identity, opened, disk, checkpoints, inbox, clocks, metrics, logger)
         let snapshots = ServerNode.snapshots(
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
@@ -209,7 +209,8 @@ final class ServerNode {
             guard peers.evidence?.isSuperseded != true else { break }
             let ports = ClientPorts(
                 configuration: configuration, loops: loops, services: services, logger: logger)
-            portOpener.start(ports, logger: logger) { [configuration, logger, ended] error in
+            portOpener.start(ports, logger: logger) {
+                [configuration, logger, ended] error in
                 logger.critical("\(configuration.explain(error))")
                 ended(.failed)
             }

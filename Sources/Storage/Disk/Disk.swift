@@ -24,6 +24,8 @@ public protocol Disk: AnyObject, Sendable {
     func remove(_ path: String) throws(DiskError)
     /// Replaces `to` with `from`, atomically.
     func rename(_ from: String, to: String) throws(DiskError)
+    /// Like `rename`, but returns false without a change if either is a link, or they are on different mounts.
+    func renameIfLocal(_ from: String, to: String) throws(DiskError) -> Bool
     /// Makes the names in a directory durable.
     func syncDirectory(_ path: String) throws(DiskError)
     /// Bytes available to unprivileged users on the file system of `path`; `UInt64.max` if it does not report them.
@@ -32,6 +34,14 @@ public protocol Disk: AnyObject, Sendable {
     ///
     /// - Throws: `DiskError.locked` if another process holds it.
     func lock(_ path: String) throws(DiskError) -> any DiskLock
+}
+
+extension Disk {
+    /// Always renames; the default for disks without links or mounts.
+    public func renameIfLocal(_ from: String, to: String) throws(DiskError) -> Bool {
+        try rename(from, to: to)
+        return true
+    }
 }
 
 /// An open file, which is closed when the last reference is released.
@@ -59,14 +69,12 @@ public protocol DiskFile: AnyObject, Sendable {
     func truncate(to size: UInt64) throws(DiskError)
     /// Preallocates `size` zero bytes in an empty file; returns false if the caller should write the zeros instead.
     func allocate(_ size: UInt64) throws(DiskError) -> Bool
-    /// Advises the OS to evict the file from its page cache; does not affect contents or durability.
-    func dropCache()
-    /// Waits until the device has taken the written bytes, which are not durable yet; an error counts as one of `sync`.
-    func writeBack() throws(DiskError)
-    /// Bulk writers call this often, so that the WAL's syncs never queue behind much of their data.
+    /// Advises the OS to evict the file's bytes from `offset` on from its page cache; does not affect durability.
+    func dropCache(from offset: UInt64)
+    /// Hands the written bytes to the device, which does not make them durable; an error counts as one of `sync`.
     ///
-    /// The disk of a running member may call `writeBack`. Elsewhere no client waits, so nothing happens.
-    func pace() throws(DiskError)
+    /// - Parameter waits: whether to wait until it has taken these bytes, or only those of earlier calls.
+    func writeBack(waits: Bool) throws(DiskError)
 
     /// Makes the contents durable (fdatasync); never retry after an error, which leaves the contents on disk unknown.
     func sync() throws(DiskError)
@@ -86,17 +94,17 @@ extension DiskFile {
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
     ) throws(DiskError) -> Int { try read(into: buffer, at: offset) }
 
-    /// Returns false, so that the caller writes the zeros; later syncs are then cheaper than after preallocation.
+    /// Returns false, so that the caller writes the zeros.
     public func allocate(_ size: UInt64) throws(DiskError) -> Bool { false }
 
     /// Does nothing; the default for disks without a page cache.
-    public func dropCache() {}
+    public func dropCache(from offset: UInt64) {}
+
+    /// Advises the OS to evict the whole file from its page cache.
+    public func dropCache() { dropCache(from: 0) }
 
     /// Does nothing; the default for disks without a page cache.
-    public func writeBack() throws(DiskError) {}
-
-    /// Does nothing by default.
-    public func pace() throws(DiskError) {}
+    public func writeBack(waits: Bool) throws(DiskError) {}
 }
 
 /// Held while a data directory is in use; unlocked when the last reference is released.

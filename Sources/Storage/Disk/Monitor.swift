@@ -68,4 +68,8 @@ package final class MonitorCondition: @unchecked Sendable {
     package func signal() {
         pthread_cond_signal(condition)
     }
+
+    package func broadcast() {
+        pthread_cond_broadcast(condition)
+    }
 }

@@ -97,6 +97,20 @@ public final class PosixDisk: Disk {
         throw DiskError(errno, path: from, operation: "rename")
     }
 
+    /// Renames a regular file over another with rename(2), which refuses to cross mounts or to replace one.
+    public func renameIfLocal(_ from: String, to: String) throws(DiskError) -> Bool {
+        for path in [from, to] {
+            var status = stat()
+            guard lstat(path, &status) == 0 else {
+                throw DiskError(errno, path: path, operation: "lstat")
+            }
+            guard status.st_mode & S_IFMT == S_IFREG else { return false }
+        }
+        guard Glibc.rename(from, to) != 0 else { return true }
+        guard errno != EXDEV, errno != EBUSY else { return false }
+        throw DiskError(errno, path: from, operation: "rename")
+    }
+
     /// Swaps two paths atomically; returns false on failure, such as on a file system without support.
     public func exchange(_ one: String, _ other: String) -> Bool { file_exchange(one, other) == 0 }
 
@@ -238,30 +252,29 @@ private final class PosixFile: DiskFile {
     }
 
     func allocate(_ size: UInt64) throws(DiskError) -> Bool {
-        // Preallocate only if syncs are free. On a real disk, the first write to a preallocated extent changes
-        // metadata, which slows down the next fsync.
-        guard skipsSync || file_is_in_memory(descriptor) != 0 else { return false }
         while file_allocate(descriptor, Int64(size)) != 0 {
-            let error = DiskError(errno, path: path, operation: "fallocate")
-            guard errno != EINTR else { continue }
-            guard error.isUnsupported else { throw error }
+            let code = errno
+            guard code != EINTR else { continue }
+            let error = DiskError(code, path: path, operation: "fallocate")
+            // A sandbox may forbid the call.
+            guard error.isUnsupported || code == EPERM else { throw error }
             return false
         }
         return true
     }
 
-    func dropCache() {
+    func dropCache(from offset: UInt64) {
         // Reading or zeroing a WAL segment in bulk leaves large folios in the page cache, and the kernel writes a folio
         // back whole. Unless they are evicted, appending 512 bytes could cost a write of up to 2 MiB.
-        posix_fadvise(descriptor, 0, 0, POSIX_FADV_DONTNEED)
+        posix_fadvise(descriptor, off_t(offset), 0, POSIX_FADV_DONTNEED)
     }
 
-    func writeBack() throws(DiskError) {
-        guard !skipsSync, file_write_back(descriptor) != 0 else { return }
+    func writeBack(waits: Bool) throws(DiskError) {
+        guard !skipsSync, file_write_back(descriptor, waits ? 1 : 0) != 0 else { return }
         let error = DiskError(errno, path: path, operation: "sync_file_range")
         // A sandbox that lacks or forbids the call does not examine the descriptor. Its error code proves nothing,
         // because a failed write can have the same one, and the next sync would not report that failure again.
-        if file_write_back(-1) != 0, errno == EBADF { throw error }
+        if file_write_back(-1, 1) != 0, errno == EBADF { throw error }
     }
 
     func sync() throws(DiskError) {

@@ -120,18 +120,26 @@ public final class Checkpoint {
         phase = .pages(next: position)
         unsyncedPages += position - next
         let isLast = position == pages.count
-        let isSyncDue = isLast || unsyncedPages >= pagesPerSync
+        guard isLast || unsyncedPages >= pagesPerSync else { return }
         do {
-            try isSyncDue ? store.files.sync() : store.files.pace()
+            try store.files.sync()
         } catch {
             throw store.failCheckpoint(.disk(error))
         }
-        if isSyncDue { unsyncedPages = 0 }
+        unsyncedPages = 0
         if isLast { phase = .side(next: 0) }
     }
 
     /// Writes consecutive pages with one call; returns the position in `pages` after them.
     private func writeRun(from position: Int, end: Int) throws(StorageError) -> Int {
+        let count = try copyRun(from: position, end: end)
+        let bytes = UnsafeRawBufferPointer(start: run, count: count * PageLimits.pageBytes)
+        try onDisk { () throws(DiskError) in try store.files.write(bytes, from: pages[position]) }
+        return position + count
+    }
+
+    /// Copies consecutive pages to `run`, and returns their number; no buffer is held while the write waits.
+    private func copyRun(from position: Int, end: Int) throws(StorageError) -> Int {
         var count = 0
         let first = pages[position]
         store.readers.enter(store.readers.checkpoint)
@@ -145,13 +153,7 @@ public final class Checkpoint {
                 from: frame.bytes, byteCount: PageLimits.pageBytes)
             count += 1
         }
-        let bytes = UnsafeRawBufferPointer(start: run, count: count * PageLimits.pageBytes)
-        do {
-            try store.files.write(bytes, from: first)
-        } catch {
-            throw .disk(error)
-        }
-        return position + count
+        return count
     }
 
     private func writeChecksums(from next: Int, limit: Int) throws(StorageError) {

@@ -45,8 +45,6 @@ struct PageFiles {
         try database.write(bytes, at: Self.offset(of: page))
     }
 
-    func pace() throws(DiskError) { try database.pace() }
-
     func sync() throws(DiskError) { try database.sync() }
 
     func truncate(to pageCount: UInt32) throws(DiskError) {

@@ -16,6 +16,7 @@ struct LogSegment {
     var end = 0
     /// Whether part of the file may be unreadable, in which case it is deleted instead of recycled.
     var isCorrupt = false
+    var zeroing = ZeroAhead()
 
     /// The sequence number in a segment's file name; nil for any other name.
     static func sequence(ofName name: String) -> UInt64? {
@@ -84,7 +85,8 @@ struct LogSegments {
     }
 
     /// Records a durable frame of `bytes` in the active segment.
-    mutating func extendActive(by bytes: Int) {
+    mutating func extendActive(by bytes: Int, zeroing: ZeroAhead) {
+        inUse[inUse.count - 1].zeroing = zeroing
         inUse[inUse.count - 1].end += bytes
         writeFoundDiskFull = false
     }

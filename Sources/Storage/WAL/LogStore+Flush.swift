@@ -68,16 +68,31 @@ extension LogStore {
                 try segment.file.write(UnsafeRawBufferPointer(bytes), at: UInt64(segment.end))
             }
         }
+        var zeroing = segment.zeroing
+        let zeros = zeroing.add(
+            frame: segment.end..<segment.end + written + padding, segmentBytes: segment.size)
+        if let zeros { try writeZeros(zeros, to: segment.file) }
         try runSync(segment.file)
+        // The frames that follow should not share a large folio with these zeros.
+        if let zeros { segment.file.dropCache(from: UInt64(zeros.lowerBound)) }
         let recordsOffset = segment.end + LogFrameHeader.bytes
         monitor.lock()
         defer { monitor.unlock() }
-        segments.extendActive(by: Self.frameBytes(written - LogFrameHeader.bytes))
+        segments.extendActive(by: Self.frameBytes(written - LogFrameHeader.bytes), zeroing: zeroing)
         outgoing.withFrame(end: end) { frame in
             let body = UnsafeRawBufferPointer(rebasing: frame[LogFrameHeader.bytes...])
             publish(body, sequence: segment.sequence, offset: recordsOffset)
         }
         for mark in outgoing.advance(to: end) { submitted.finish(mark) }
+    }
+
+    /// Writes zeros where no frame is yet; they only save time, so a full disk is no error.
+    private func writeZeros(_ range: Range<Int>, to file: any DiskFile) throws(StorageError) {
+        do throws(DiskError) {
+            try file.write([UInt8](repeating: 0, count: range.count), at: UInt64(range.lowerBound))
+        } catch {
+            guard case .full = error else { throw failPermanently(error) }
+        }
     }
 
     /// The number of zeros that pad a frame to the end of its last file system block.

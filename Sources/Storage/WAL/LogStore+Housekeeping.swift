@@ -142,7 +142,8 @@ extension LogStore {
         let old = path(segment.sequence)
         var isRecycled = false
         if spares < LogLimits.sparesMax, !segment.isCorrupt, segment.size == options.segmentBytes {
-            isRecycled = try install(old, as: sequence) != nil
+            let writtenEnd = max(segment.end, segment.zeroing.writtenEnd)
+            isRecycled = try install(old, as: sequence, writtenEnd: writtenEnd) != nil
         }
         if !isRecycled {
             try failingPermanentlyOnError { () throws(DiskError) in
@@ -153,23 +154,22 @@ extension LogStore {
         withLock { segments.finishReclaim() }
     }
 
-    /// Creates a spare by zero-filling a temporary file and renaming it; `housekeeping` is held.
+    /// Creates a spare by reserving space for a temporary file and renaming it; `housekeeping` is held.
     ///
-    /// Writing zeros, instead of only reserving the space, makes later syncs a third cheaper and keeps them from
-    /// running out of space. The exception is a disk where syncs cost nothing, such as an in-memory file system: only
-    /// there does `allocate` reserve the space, and no zeros are written.
+    /// A file system that cannot reserve space gets zeros instead, so that no write to the log runs out of space.
     /// - Parameter kept: bytes that must stay free on the disk.
     func prepareSpare(leaving kept: UInt64 = 0) throws(StorageError) -> LogSegment {
         let scratch = directory + "/prepare.tmp"
+        let writtenEnd: Int
         do throws(DiskError) {
-            try fillScratch(scratch, leaving: kept)
+            writtenEnd = try fillScratch(scratch, leaving: kept)
         } catch {
             guard error.isTransient else { throw failPermanently(error) }
             try failingPermanentlyOnError { () throws(DiskError) in try disk.remove(scratch) }
             throw recordHousekeepingFailure(error)
         }
         let sequence = withLock { segments.nextSequence }
-        if let spare = try install(scratch, as: sequence) { return spare }
+        if let spare = try install(scratch, as: sequence, writtenEnd: writtenEnd) { return spare }
         throw recordHousekeepingFailure(.full(path: directory))
     }
 
@@ -197,7 +197,9 @@ extension LogStore {
     }
 
     /// Renames a file to become the spare `sequence`; nil if the directory has no space or the file is gone.
-    private func install(_ old: String, as sequence: UInt64) throws(StorageError) -> LogSegment? {
+    private func install(_ old: String, as sequence: UInt64, writtenEnd: Int) throws(StorageError)
+        -> LogSegment?
+    {
         let new = path(sequence)
         do throws(DiskError) {
             try disk.rename(old, to: new)
@@ -212,7 +214,9 @@ extension LogStore {
             try disk.syncDirectory(directory)
             return try disk.open(new, create: false)
         }
-        let spare = LogSegment(sequence: sequence, file: file, size: options.segmentBytes)
+        let spare = LogSegment(
+            sequence: sequence, file: file, size: options.segmentBytes,
+            zeroing: ZeroAhead(writtenEnd: writtenEnd))
         monitor.lock()
         defer { monitor.unlock() }
         segments.addSpare(spare)
@@ -221,16 +225,19 @@ extension LogStore {
         return spare
     }
 
-    private func fillScratch(_ scratch: String, leaving kept: UInt64) throws(DiskError) {
+    /// Returns how many bytes of the file were written, as opposed to only reserved.
+    private func fillScratch(_ scratch: String, leaving kept: UInt64) throws(DiskError) -> Int {
         // Check first, so that a doomed attempt does not briefly fill the disk completely.
         guard try disk.freeBytes(directory) >= UInt64(options.segmentBytes) + kept else {
             throw .full(path: directory)
         }
         let file = try disk.open(scratch, create: true)
         try file.truncate(to: 0)
-        if try !file.allocate(UInt64(options.segmentBytes)) { try fill(file) }
+        let isReserved = try file.allocate(UInt64(options.segmentBytes))
+        if !isReserved { try fill(file) }
         try file.sync()
         file.dropCache()
+        return isReserved ? 0 : options.segmentBytes
     }
 
     private func fill(_ file: any DiskFile) throws(DiskError) {
@@ -241,7 +248,6 @@ extension LogStore {
                 zeroes.removeLast(offset + zeroes.count - options.segmentBytes)
             }
             try file.write(zeroes, at: UInt64(offset))
-            try file.pace()
             offset += zeroes.count
         }
     }

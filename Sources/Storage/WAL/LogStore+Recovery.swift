@@ -236,8 +236,25 @@ extension LogStore {
                 // Only a full copy-on-write file system gets here. Zeroing can be skipped: the next frame overwrites
                 // the torn sector.
             }
-            try file.rewriteAndSync(tail, at: UInt64(from))
+            try rewriteBlocks(of: file, with: tail, at: from)
         }
+    }
+
+    /// Durably rewrites `bytes`, together with the rest of their blocks.
+    ///
+    /// The cached blocks are evicted first, or the file system could take them for written although a failed sync has
+    /// left them only reserved. A partial block would then have to be read from the disk, which may fail.
+    private static func rewriteBlocks(
+        of file: any DiskFile, with bytes: [UInt8], at offset: Int
+    ) throws(DiskError) {
+        let block = LogLimits.blockBytes
+        let before = offset % block
+        var blocks = [UInt8](
+            repeating: 0, count: (before + bytes.count + block - 1) / block * block)
+        try file.read(into: &blocks, at: UInt64(offset - before))
+        blocks = blocks.prefix(before) + bytes + blocks.dropFirst(before + bytes.count)
+        file.dropCache()
+        try file.rewriteAndSync(blocks, at: UInt64(offset - before))
     }
 
     /// Keeps the consecutive, fully readable unused segments as spares, and deletes the rest.

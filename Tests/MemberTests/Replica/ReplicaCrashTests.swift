@@ -214,8 +214,8 @@ import TestSupport
         arguments: [Survival.nothing, .random(seed: 21)])
     func logIsCut(survival: Survival) throws {
         let life = try Self.live(seed: 2, segmentBytes: Self.smallestSegmentBytes)
-        // Preparing a segment of the usual size is most of these operations: few of them are tried.
-        try #require(life.operations.count > 130)
+        // Each attempt prepares segments of tens of megabytes, so only a few operations are tried.
+        try #require(life.operations.count > 100)
         #expect(life.firstIndex > 1)
         let step = life.operations.count / 3
         for point in stride(

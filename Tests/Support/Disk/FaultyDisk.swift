@@ -25,6 +25,8 @@ package final class FaultyDisk: Disk, @unchecked Sendable {
     private var capacity: UInt64 = .max
     private var quota: UInt64 = .max
     private var copiesOnWrite = false
+    /// Whether `allocate` works, as it does on most file systems.
+    let reservesSpace: Bool
 
     fileprivate enum Node {
         case file(FaultyInode)
@@ -38,7 +40,7 @@ package final class FaultyDisk: Disk, @unchecked Sendable {
     }
 
     /// Creates an empty disk; the directories "." and "/" exist.
-    package init() {}
+    package init(reservesSpace: Bool = true) { self.reservesSpace = reservesSpace }
 
     // MARK: the test's side
 
@@ -122,7 +124,7 @@ package final class FaultyDisk: Disk, @unchecked Sendable {
         var coin = SurvivalCoin(survival)
         var survivors = durableNames
         for change in unsyncedNames where coin.survives() { change.apply(to: &survivors) }
-        let next = FaultyDisk()
+        let next = FaultyDisk(reservesSpace: reservesSpace)
         next.capacity = capacity
         next.copiesOnWrite = copiesOnWrite
         // In the order of names, so that the same seed tears the same sectors. An inode has one

@@ -172,7 +172,13 @@ final class FaultyFile: DiskFile, @unchecked Sendable {
         disk.guarded { inode.truncate(to: Int(size)) }
     }
 
-    func dropCache() {
+    func allocate(_ size: UInt64) throws(DiskError) -> Bool {
+        guard disk.reservesSpace else { return false }
+        try write([UInt8](repeating: 0, count: Int(size)), at: 0)
+        return true
+    }
+
+    func dropCache(from offset: UInt64) {
         disk.guarded { inode.forgetCached() }
     }
 

@@ -1,5 +1,5 @@
 // TimedDisk.swift: a disk wrapper that measures sync latency and WAL writes, and warns of slow syncs.
-// Belongs here: metrics, pacing, and moving slow reads to a thread. Never here: any change to the data.
+// Belongs here: metrics, and moving slow reads to a thread. Never here: any change to the data.
 
 internal import Etcd
 internal import Logging
@@ -52,16 +52,12 @@ final class TimedDisk: Disk {
     func createDirectory(_ path: String) throws(DiskError) { try disk.createDirectory(path) }
     func remove(_ path: String) throws(DiskError) { try disk.remove(path) }
     func rename(_ from: String, to: String) throws(DiskError) { try disk.rename(from, to: to) }
+    func renameIfLocal(_ from: String, to: String) throws(DiskError) -> Bool {
+        try disk.renameIfLocal(from, to: to)
+    }
     func syncDirectory(_ path: String) throws(DiskError) { try disk.syncDirectory(path) }
     func freeBytes(_ path: String) throws(DiskError) -> UInt64 { try disk.freeBytes(path) }
     func lock(_ path: String) throws(DiskError) -> any DiskLock { try disk.lock(path) }
-}
-
-extension TimedDisk {
-    convenience init(_ directory: DataDirectory, metrics: DiskMetrics, logger: Logger) {
-        self.init(
-            directory.disk, logDirectory: directory.logPath, metrics: metrics, logger: logger)
-    }
 }
 
 private final class TimedFile: DiskFile {
@@ -73,11 +69,8 @@ private final class TimedFile: DiskFile {
     private let clock: @Sendable () -> UInt64
     /// Started by the first read that has to wait.
     private let readThread = Mutex<DiskReadThread?>(nil)
-    private let writeBacksToSkip = Atomic<Int>(0)
     /// The time spent in `writeBack` since the last sync, which counts toward the next one.
     private let writeBackNanoseconds = Atomic<UInt64>(0)
-
-    private static let meanWriteBackNanosecondsMax: UInt64 = 20_000_000
 
     /// WAL syncs that take longer are logged, as in etcd.
     private static let slowNanoseconds: UInt64 = 1_000_000_000
@@ -132,18 +125,12 @@ private final class TimedFile: DiskFile {
 
     func allocate(_ size: UInt64) throws(DiskError) -> Bool { try file.allocate(size) }
 
-    func dropCache() { file.dropCache() }
+    func dropCache(from offset: UInt64) { file.dropCache(from: offset) }
 
-    func writeBack() throws(DiskError) { try file.writeBack() }
-
-    /// Skips calls after a slow one, or a disk with high latency would make bulk writes take many times as long.
-    func pace() throws(DiskError) {
-        guard writeBacksToSkip.wrappingSubtract(1, ordering: .relaxed).oldValue <= 0 else { return }
+    func writeBack(waits: Bool) throws(DiskError) {
         let start = clock()
-        try file.writeBack()
-        let elapsed = clock() - start
-        writeBackNanoseconds.wrappingAdd(elapsed, ordering: .relaxed)
-        writeBacksToSkip.store(Int(elapsed / Self.meanWriteBackNanosecondsMax), ordering: .relaxed)
+        try file.writeBack(waits: waits)
+        writeBackNanoseconds.wrappingAdd(clock() - start, ordering: .relaxed)
     }
 
     func sync() throws(DiskError) {
