@@ -148,7 +148,7 @@ final class SnapshotTransfer {
         end(error)
         guard error == nil else { return }
         do throws(StorageError) {
-            try fetch.suspend()
+            try fetch.saveProgress()
         } catch {
             target.world.marks.reach(.stagingNotSaved)
         }

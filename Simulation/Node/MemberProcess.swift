@@ -388,6 +388,7 @@ extension ReplicaSettings {
         leaseCheckpointTTLMin = setup.leaseCheckpointTTLMin
         leaseCheckpointMilliseconds = setup.leaseCheckpointMilliseconds
         appendBytesMax = setup.appendBytesMax
+        replayedBytesMax = setup.segmentBytes / 8
         fastFailover = setup.fastFailover
         makeDetector = setup.makeDetector
         leaderPriority = setup.priorities.dropFirst(node.machine).first ?? 0

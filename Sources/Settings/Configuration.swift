@@ -60,7 +60,7 @@ package struct Configuration: Sendable, Equatable {
     /// Bytes of Raft log retained for lagging members, beyond what crash recovery needs.
     package var logRetentionBytes: Int64 = 0
     /// The rate limit for sending a snapshot to a member; nil for no limit.
-    package var snapshotBytesPerSecond: Int64? = 64 << 20
+    package var snapshotBytesPerSecond: Int64?
     /// The file format that Maintenance.Snapshot sends to clients.
     package var snapshotFormat = SnapshotFormat.etcd
     /// Whether this member prevents the cluster from upgrading to a format with encoded values.

@@ -135,8 +135,9 @@ def test_a_snapshot_that_breaks_off_goes_on_where_it_was(who):
             victim.start(wait=False)
             wait_until(lambda: "fetching a snapshot" in victim.log(), "it fetches a snapshot")
             load.recover(others)  # the transfer holds no write up
-            received = victim.data_dir / "member/martlet/incoming/pages"
-            wait_until(lambda: received.stat().st_size > VALUES * VALUE_BYTES // 2, "half is there")
+            received = [victim.data_dir / "member/martlet/incoming" / name for name in ("db", "pages")]
+            wait_until(lambda: sum(file.stat().st_size for file in received) > VALUES * VALUE_BYTES // 2,
+                       "half is there")
             assert time.monotonic() - began > 5, "it came faster than the flag allows"
             broken = victim if who == "receiver" else next(
                 member for member in others if "sending a snapshot" in member.log())

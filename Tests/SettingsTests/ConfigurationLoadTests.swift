@@ -27,7 +27,7 @@ import Transport
         #expect(configuration.preVote && configuration.strictReconfigCheck)
         #expect(configuration.maxLearners == 1 && !configuration.autoPromote)
         #expect(configuration.logRetentionBytes == 256 << 20)
-        #expect(configuration.snapshotBytesPerSecond == 64 << 20)
+        #expect(configuration.snapshotBytesPerSecond == nil)
         #expect(configuration.maxRequestBytes == 1_572_864)
         #expect(configuration.receiveMessageBytesMax == 2_097_152)
         #expect(configuration.maxTxnOps == 128)

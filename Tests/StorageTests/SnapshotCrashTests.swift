@@ -84,13 +84,20 @@ import Testing
 
     @Test(
         "installing: after a crash at any operation starting again does the rest",
-        arguments: survivals, ["new", "lagging", "torn", "damaged"])
+        arguments: survivals, ["new", "resumed", "lagging", "torn", "damaged"])
     func installing(survival: Survival, kind: String) throws {
         // Given a snapshot that is complete
-        let scene = try Scene(isNew: kind == "new", hasTornCheckpoint: kind == "torn")
+        let isNew = ["new", "resumed"].contains(kind)
+        let scene = try Scene(isNew: isNew, hasTornCheckpoint: kind == "torn")
         let base = kind == "damaged" ? StoreState.empty : scene.member.pages.checkpointState
         let staging = try SnapshotStaging.open(
             disk: scene.member.disk, directory: "data", base: base)
+        if kind == "resumed" {
+            // Records replace some pages of the prefix, and the database ends before the prefix does.
+            #expect(try staging.receive(scene.leader.store))
+            try scene.leader.commit("DELETE FROM t WHERE a > 10")
+            try scene.leader.commit("PRAGMA incremental_vacuum")
+        }
         #expect(try staging.receive(scene.leader.store))
         let state = try staging.finish()
         var crashPoint = 0
@@ -117,7 +124,7 @@ import Testing
             let member = try SnapshotMember(disk: second.afterCrash(survival))
             #expect(member.pages.checkpointState == state)
             #expect(member.log.contents.hardState.commit >= state.index)
-            #expect(member.log.contents.hardState.vote == (kind == "new" ? 0 : 7))
+            #expect(member.log.contents.hardState.vote == (isNew ? 0 : 7))
             #expect(try member.pages.image() == scene.leader.store.image())
             #expect(member.log.lastIndex == state.index)
             #expect(try member.pages.integrity() == "ok")

@@ -305,7 +305,7 @@ import Testing
             }
         }
         #expect(refusals == 1)
-        #expect(member.disk.contents("data/incoming/pages").isEmpty)
+        #expect(try member.disk.stagedBytes() == 0)
         #expect(staging.baseline == .empty)
         #expect(try staging.receive(leader.store))
         _ = try staging.finish()
@@ -319,7 +319,7 @@ import Testing
         try staging.add(pieces[0])
         let before = staging.baseline
         member.disk.inject(.full(written: 700), onNext: .write)
-        #expect(throws: StorageError.disk(.full(path: "data/incoming/pages"))) {
+        #expect(throws: StorageError.disk(.full(path: "data/incoming/db"))) {
             try staging.add(pieces[1])
         }
         #expect(staging.baseline == before)
@@ -333,19 +333,17 @@ import Testing
     @Test("a snapshot for which there is no space is refused at once, or at its end, and dropped")
     func noSpace() throws {
         let (state, pieces) = try pieces()
-        let staging = try member.staging()
-        // Space for the database, for the log, and for all staged pages but one
-        let disk = member.disk
-        let used = disk.usedBytes + UInt64(LogLimits.segmentBytes)
-        disk.setCapacity(used + UInt64(state.pageCount) * (4096 + 16 + 4120) - 1)
+        let (staging, disk) = (try member.staging(), member.disk)
+        let needed = UInt64(state.pageCount) * (16 + 4120)
+        disk.setCapacity(disk.usedBytes + needed - 1)
         let refusal = StorageError.disk(.full(path: "data/incoming"))
         #expect(throws: refusal) { try staging.begin(state) }
-        disk.setCapacity(disk.usedBytes + UInt64(LogLimits.segmentBytes) + 1 << 20)
+        disk.setCapacity(disk.usedBytes + needed)
         try staging.begin(state)
         for piece in pieces { try staging.add(piece) }
         disk.setCapacity(disk.usedBytes)
         #expect(throws: refusal) { try staging.finish() }
-        #expect(disk.contents("data/incoming/pages").isEmpty)
+        #expect(try disk.stagedBytes() == 0)
         #expect(try SnapshotMember(disk: disk).installation == .nothing)
     }
 
@@ -409,7 +407,8 @@ import Testing
 
     @Test("staged pages that went bad on the disk are not installed")
     func rottenStaging() throws {
-        #expect(try member.staging().baseline == .empty)
+        try member.follow(leader, through: 5)
+        #expect(try member.checkpoint())
         let staging = try member.staging()
         #expect(try staging.receive(leader.store))
         _ = try staging.finish()
@@ -422,7 +421,7 @@ import Testing
                 Issue.record("offset \(offset): \(again.installation)")
                 return
             }
-            #expect(again.pages.committedState == .empty)
+            #expect(again.pages.committedState == member.pages.committedState)
         }
         let disk = try member.disk.memberCopy()
         disk.flipBit("data/incoming/manifest", offset: 30)
@@ -432,6 +431,8 @@ import Testing
 
     @Test("too little space for the database: the old one stays as it was, and the snapshot goes")
     func noSpaceToInstall() throws {
+        try member.follow(leader, through: 5)
+        #expect(try member.checkpoint())
         let staging = try member.staging()
         #expect(try staging.receive(leader.store))
         _ = try staging.finish()
@@ -440,7 +441,7 @@ import Testing
         let refused = try SnapshotMember(disk: disk)
         #expect(refused.installation == .discarded(reason: "there is no space for it"))
         #expect(disk.contents("data/db") == member.disk.contents("data/db"))
-        #expect(disk.contents("data/incoming/pages").isEmpty)
+        #expect(try disk.stagedBytes() == 0)
     }
 
     @Test("a member that cannot redo its log for a bad page gets that page with a snapshot")

@@ -122,6 +122,11 @@ extension PageRig {
 }
 
 extension FaultyDisk {
+    /// The size of all files of the staged snapshot.
+    func stagedBytes() throws(DiskError) -> Int {
+        try list("data/incoming").reduce(0) { $0 + contents("data/incoming/\($1)").count }
+    }
+
     /// A second disk with the same folders and bytes, all of it durable.
     func memberCopy() throws(DiskError) -> FaultyDisk {
         let copy = FaultyDisk()

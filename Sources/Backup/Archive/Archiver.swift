@@ -268,8 +268,10 @@ package final class Archiver {
             chain?.bufferedSince = since
             // Write at once if `ArchiveRecord` has changed since the chain's end, as after a request for a base.
             let isRequested = try record().index > chain?.tail.end.index ?? .max
+            // The next writer needs the chain's last entry, and after a snapshot a member has only later ones.
+            let isInSnapshot = pages.sentSnapshotIndex >= chain?.tail.end.index ?? .max
             let isAwaited =
-                isUrgent || isRequested || isContiguous == false
+                isUrgent || isInSnapshot || isRequested || isContiguous == false
                 || chain?.upload?.hasAllParts == true
             guard isFull || isAwaited || context.now.since(since) >= settings.bufferMilliseconds
             else {

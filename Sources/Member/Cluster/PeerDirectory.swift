@@ -4,8 +4,8 @@
 // The local member table can be outdated, so two kinds of peers outside it are admitted too:
 // - A provisional peer may have been added or moved while this member was offline, and may even be the leader (etcd
 //   admits any peer that knows the cluster ID and was not removed).
-// - A seed member is in the list that this member received when it joined. This member replays the log from the start,
-//   so its table is older than that list until it applies its own addition.
+// - A seed member is in the list that this member received when it joined. This member's table is older than that
+//   list until it installs a snapshot or applies its own addition.
 
 package import Calls
 package import Etcd

@@ -39,14 +39,16 @@ extension Replica {
     private func load(_ request: EntriesRequest) throws(StorageError) {
         guard leadership?.deferredReads.hasLoaded == false else { return deferRead(request) }
         let first = request.from.rawValue
-        if let term = log.term(of: first - 1),
+        // Raft offers a snapshot to a member that needs a removed entry, so the first entry counts as one.
+        let isTooLong = first == 1 && log.bytes(after: 0) > settings.replayedBytesMax
+        if !isTooLong, let term = log.term(of: first - 1),
             let found = storedEntries(request)
         {
             leadership?.deferredReads.noteLoaded()
             let base = EntryID(term: Term(term), index: LogIndex(first - 1))
             return try step(.loaded(found, after: base, for: request.member))
         }
-        let begin = LogIndex(log.firstIndex)
+        let begin = LogIndex(max(log.firstIndex, isTooLong ? 2 : 1))
         guard request.from < begin, begin.previous <= node.applied else {
             return deferRead(request)
         }

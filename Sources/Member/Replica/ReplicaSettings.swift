@@ -38,6 +38,10 @@ package struct ReplicaSettings: Sendable {
     package internal(set) var memory = MemoryBudget()
     /// Bytes of entries in one message to a member.
     var appendBytesMax: Int
+    /// The size of the log above which a member without entries gets a snapshot, which it writes once, not twice.
+    ///
+    /// Below it, the restart that installs a snapshot would take longer than it saves.
+    var replayedBytesMax = 8 << 20
     /// A further limit on the size of each part of a split batch; only the simulator and tests set it.
     var partBytesMax = Int.max
     /// How long requests that wait for a leader are kept (Rules.md G8).

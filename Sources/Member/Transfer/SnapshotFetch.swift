@@ -141,8 +141,13 @@ package final class SnapshotFetch {
         return remaining.isEmpty ? .repaired : try beginSnapshot()
     }
 
-    /// Saves the progress of an interrupted transfer, so that the next transfer can resume.
-    package func suspend() throws(StorageError) {
+    /// How far a snapshot has got, in percent; nil while single pages are fetched.
+    package var percent: Int? {
+        if case .staging(let staging, _) = phase { staging.percent } else { nil }
+    }
+
+    /// Makes the progress durable, so that the next transfer can resume from it.
+    package func saveProgress() throws(StorageError) {
         if case .staging(let staging, _) = phase { try staging.save() }
     }
 }

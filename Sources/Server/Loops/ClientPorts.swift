@@ -161,15 +161,18 @@ final class ClientPortOpener: @unchecked Sendable {
         changed.signal()
     }
 
-    /// - Parameter failed: called if a port cannot be opened.
+    /// - Parameters:
+    ///   - peers: tell whether a snapshot is arriving, which explains a long wait.
+    ///   - failed: called if a port cannot be opened.
     func start(
-        _ ports: ClientPorts, logger: Logger, failed: @escaping @Sendable (TransportError) -> Void
+        _ ports: ClientPorts, peers: PeerMetrics, logger: Logger,
+        failed: @escaping @Sendable (TransportError) -> Void
     ) {
         self.ports = ports
         thread = SystemThread { [self] in
             do throws(TransportError) {
                 self.ports?.serveProbes()
-                guard wait(logger) else { return }
+                guard wait(peers, logger) else { return }
                 try self.ports?.open()
                 logger.info("ready to serve client requests")
                 ServiceManager.notifyReady(logger)
@@ -189,7 +192,7 @@ final class ClientPortOpener: @unchecked Sendable {
     }
 
     /// Waits until the ports may open; returns false if the node stops first.
-    private func wait(_ logger: Logger) -> Bool {
+    private func wait(_ peers: PeerMetrics, _ logger: Logger) -> Bool {
         monitor.lock()
         defer { monitor.unlock() }
         while !isStopping {
@@ -199,7 +202,7 @@ final class ClientPortOpener: @unchecked Sendable {
                 logger.warning("no quorum yet: serving only requests that do not need one")
                 return true
             case .wait(let deadline, let isOverdue):
-                if isOverdue {
+                if isOverdue, !peers.isReceivingSnapshot {
                     logger.warning("waiting for the other members: nothing can be served yet")
                 }
                 changed.wait(monitor, untilNanoseconds: deadline.milliseconds * 1_000_000)

@@ -209,7 +209,7 @@ final class ServerNode {
             guard peers.evidence?.isSuperseded != true else { break }
             let ports = ClientPorts(
                 configuration: configuration, loops: loops, services: services, logger: logger)
-            portOpener.start(ports, logger: logger) {
+            portOpener.start(ports, peers: metrics.peers, logger: logger) {
                 [configuration, logger, ended] error in
                 logger.critical("\(configuration.explain(error))")
                 ended(.failed)

@@ -45,6 +45,8 @@ final class SnapshotReceiver: @unchecked Sendable {
     private static let pollNanoseconds: UInt64 = 10_000_000
     /// How often to check whether the staged pages have become obsolete.
     private static let leftoverPollNanoseconds: UInt64 = 1_000_000_000
+    /// How often a transfer saves and logs its progress.
+    private static let progressNanoseconds: UInt64 = 5_000_000_000
     /// The time limit for finding more corrupt pages, so that a failing disk cannot block the repair of known ones.
     private static let searchNanoseconds: UInt64 = 5_000_000_000
 
@@ -170,12 +172,19 @@ final class SnapshotReceiver: @unchecked Sendable {
     private func receiveResponse(to fetch: SnapshotFetch) throws(StorageError) -> SnapshotFetch
         .Step?
     {
+        var savedAt = MonotonicClock.nanoseconds
         while let (kind, bytes) = next() {
             guard let chunk = TransferChunk(kind, bytes) else { return .unexpected }
             let step = try fetch.take(chunk)
             guard case .more = step else { return step }
+            guard MonotonicClock.nanoseconds - savedAt > Self.progressNanoseconds,
+                let percent = fetch.percent
+            else { continue }
+            try fetch.saveProgress()
+            savedAt = MonotonicClock.nanoseconds
+            logger.info("receiving a snapshot", metadata: ["percent": "\(percent)"])
         }
-        try fetch.suspend()
+        try fetch.saveProgress()
         return nil
     }
 

@@ -100,7 +100,7 @@ extension FlagTable {
             with format 2 also needs "martlet format 1".
             """),
         Flag(
-            "martlet-snapshot-bytes-per-second", default: "67108864", .member,
+            "martlet-snapshot-bytes-per-second", default: "0", .member,
             .custom("number") { text, configuration throws(ValueError) in
                 let rate = try FlagValue.requireInteger(text, in: 0...Int64.max)
                 configuration.snapshotBytesPerSecond = rate == 0 ? nil : rate

@@ -63,7 +63,7 @@ public enum PageLimits {
     /// The maximum number of corrupt pages that a receiver can request by number; beyond that it requests all pages.
     static let snapshotWantedMax = 4096
     /// Bytes of received snapshot pages between two saves of progress; up to about this much is resent after a crash.
-    static let stagingSaveBytes = 16 << 20
+    static let stagingSaveBytes = 64 << 20
     /// A snapshot receiver starts over once the pages that it has stored exceed this multiple of the database's size.
     ///
     /// It can store a page more than once, because a resumed transfer resends the pages that have changed meanwhile.

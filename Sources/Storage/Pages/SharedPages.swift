@@ -12,6 +12,8 @@ struct SharedPages: ~Copyable {
     var failures = StoreFailures()
     /// The oldest log index at which a reader can still read; page versions that only earlier states need are released.
     private(set) var collectedIndex: UInt64 = 0
+    /// See `PageStore.sentSnapshotIndex`.
+    var sentSnapshotIndex: UInt64 = 0
 
     init(state: StoreState, options: PageStoreOptions) {
         buffers = PageBuffers(cacheBytes: options.cacheBytes)

@@ -72,7 +72,7 @@ private final class SnapshotPages: ReadOnlyPages {
         do throws(StorageError) {
             if staged.hash(of: page) == nil {
                 try readLocal(page, buffer)
-            } else if try staged.read(page, records, to: buffer) == nil {
+            } else if try !staged.read(page, records, to: buffer) {
                 return false
             }
         } catch {

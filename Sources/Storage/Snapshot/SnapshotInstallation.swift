@@ -1,8 +1,8 @@
 // SnapshotInstallation.swift: installs a fully received snapshot as the database when a member starts.
 // Belongs here: the checks, and the order of writes and syncs. Never here: receiving (SnapshotStaging.swift).
 // Source: Docs.docc/Pages.md, "Snapshots between members" with its crash cases. Received pages are "staged" in a
-// separate folder, whose manifest file says whether all have arrived. Invariants: no page is written before the whole
-// snapshot is verified. The manifest is removed last, so that an interrupted installation is repeated.
+// separate folder, whose manifest file says whether all have arrived. Invariants: no page is overwritten before the
+// whole snapshot is verified. The manifest is removed last, so that an interrupted installation is repeated.
 
 /// The outcome of trying to install a snapshot at startup.
 public enum SnapshotInstallation: Equatable, Sendable {
@@ -10,7 +10,7 @@ public enum SnapshotInstallation: Equatable, Sendable {
     case nothing
     /// The database is now at this state, and the log continues from it, possibly with later entries.
     case installed(StoreState)
-    /// The snapshot was unusable and was deleted; the database and the log are unchanged.
+    /// The snapshot was unusable and was deleted; the store's state and the log are unchanged.
     case discarded(reason: String)
 }
 
@@ -37,7 +37,7 @@ extension SnapshotStaging {
             }
             return .nothing
         }
-        let work = try SnapshotInstall(disk: disk, directory: directory, manifest: manifest)
+        var work = try SnapshotInstall(disk: disk, directory: directory, manifest: manifest)
         if let reason = try work.rejectionReason(log.contents) {
             try discard(disk: disk, directory: directory)
             return .discarded(reason: reason)
@@ -46,6 +46,10 @@ extension SnapshotStaging {
         // The previous process may have died before syncing the manifest's rename. If a power failure undid the rename
         // during installation, the database would stay half overwritten, and no later startup would finish the job.
         try onDisk { () throws(DiskError) in try disk.syncDirectory(folder(directory)) }
+        guard try work.takeOrVerifyPrefix() else {
+            try discard(disk: disk, directory: directory)
+            return .discarded(reason: SnapshotInstall.corruptReason)
+        }
         let firstNewPage: UInt32
         do throws(StorageError) {
             firstNewPage = try work.growDatabase()
@@ -66,7 +70,11 @@ extension SnapshotStaging {
     ) throws(StorageError) -> Bool {
         guard let manifest else {
             return try onDisk { () throws(DiskError) in
-                try disk.exists("\(folder(directory))/pages")
+                for name in StagedPages.names where try disk.exists("\(folder(directory))/\(name)")
+                {
+                    return true
+                }
+                return false
             }
         }
         let file = try onDisk { () throws(DiskError) in
@@ -96,35 +104,41 @@ private struct SnapshotInstall {
     private let disk: any Disk
     private let directory: String
     private let manifest: SnapshotManifest
-    private let database: any DiskFile
+    private var database: any DiskFile
     private let side: SideFile
     private let meta: MetaFile
     /// The state of the existing database file, or nil if `db.meta`, which records it, holds no valid state.
     private let found: StoreState?
-    private let stagedFile: any DiskFile
+    /// Whether the staged prefix has been renamed to `db`, in this attempt or an earlier one.
+    private var hasTakenPrefix: Bool
     /// Nil if the staged pages fail verification.
     private let staged: StagedPages?
+
+    static let corruptReason = "staged pages do not match their checksums"
 
     init(disk: any Disk, directory: String, manifest: SnapshotManifest) throws(StorageError) {
         self.disk = disk
         self.directory = directory
         self.manifest = manifest
+        let folder = SnapshotStaging.folder(directory)
         let files = try onDisk { () throws(DiskError) in
             (
                 try disk.open("\(directory)/db", create: true),
                 try disk.open("\(directory)/\(FileName.sideFile)", create: true),
                 try disk.open("\(directory)/db.meta", create: true),
-                try disk.open("\(SnapshotStaging.folder(directory))/pages", create: true)
+                try !disk.exists(StagedPrefix.path(in: folder)) && manifest.extent.prefixPages > 0
             )
         }
         database = files.0
         side = SideFile(file: files.1)
         meta = MetaFile(file: files.2)
-        stagedFile = files.3
+        hasTakenPrefix = files.3
         found = try meta.load()
         try meta.rewriteAndSync()
-        staged = try StagedPages.load(
-            stagedFile, count: manifest.records, pageCount: manifest.state.pageCount)
+        let pages = try onDisk { () throws(DiskError) in
+            try StagedPages(disk, folder, database: files.3 ? files.0 : nil)
+        }
+        staged = try pages.load(manifest.extent, pageCount: manifest.state.pageCount) ? pages : nil
     }
 
     /// The reason why the snapshot must not be installed, or nil if it can be.
@@ -153,7 +167,7 @@ private struct SnapshotInstall {
                     + "which is not the one here, of \(local.index)"
             }
         }
-        guard let staged else { return "staged pages do not match their checksums" }
+        guard let staged else { return Self.corruptReason }
         let verifier = SnapshotVerifier(
             disk: disk, directory: directory, base: manifest.base, state: target)
         switch try verifier.verify(staged) {
@@ -165,6 +179,27 @@ private struct SnapshotInstall {
 
     /// Whether an old database exists to fall back on if the snapshot cannot be installed.
     var hasOldDatabase: Bool { found != nil }
+
+    /// Makes the staged prefix the database if that file is empty, and otherwise verifies it; false if it is corrupt.
+    ///
+    /// A renamed prefix is not read, because it replaces nothing. Its pages are verified on first use, like any others.
+    mutating func takeOrVerifyPrefix() throws(StorageError) -> Bool {
+        let folder = SnapshotStaging.folder(directory)
+        let (disk, path, old) = (disk, "\(directory)/db", database)
+        let mayRename = !hasTakenPrefix && manifest.extent.prefixPages > 0 && found == .empty
+        let renamed = try onDisk { () throws(DiskError) -> (any DiskFile)? in
+            guard mayRename, try old.size() == 0,
+                try disk.renameIfLocal(StagedPrefix.path(in: folder), to: path)
+            else { return nil }
+            try disk.syncDirectory(folder)
+            return try disk.open(path, create: false)
+        }
+        guard let renamed else {
+            return try staged?.verifyPrefix(pageCount: manifest.state.pageCount) ?? false
+        }
+        (database, hasTakenPrefix) = (renamed, true)
+        return true
+    }
 
     /// Writes the pages past the end of the old files, which allocates the disk space that the new database needs.
     ///
@@ -208,34 +243,43 @@ private struct SnapshotInstall {
         let run = UnsafeMutableRawPointer.allocate(
             byteCount: PageLimits.runPagesMax * PageLimits.pageBytes, alignment: 64)
         defer { run.deallocate() }
-        var page = pages.lowerBound
-        while page < pages.upperBound {
-            let first = page
-            var entries: [(index: UInt64, hash: UInt64)] = []
-            while page < pages.upperBound, entries.count < PageLimits.runPagesMax,
-                staged.hash(of: page) != nil
-            {
-                let destination = run + entries.count * PageLimits.pageBytes
-                guard let header = try staged.read(page, records, to: destination) else {
+        let isMissing = { (page: UInt32) in
+            staged.hash(of: page) != nil && !(hasTakenPrefix && staged.isInPrefix(page))
+        }
+        for part in Self.runs(in: pages, countMax: PageLimits.runPagesMax, where: isMissing) {
+            for (position, page) in part.enumerated() {
+                guard try staged.read(page, records, to: run + position * PageLimits.pageBytes)
+                else {
                     throw .corrupt(
-                        file: stagedFile.path, offset: 0,
-                        reason: "page \(page) changed since it was looked at")
+                        file: SnapshotStaging.folder(directory), offset: 0,
+                        reason: "page \(page) changed after it was verified")
                 }
-                entries.append((header.index, header.hash))
-                page += 1
             }
-            guard !entries.isEmpty else {
-                page += 1
-                continue
-            }
-            let bytes = UnsafeRawBufferPointer(
-                start: run, count: entries.count * PageLimits.pageBytes)
+            let bytes = UnsafeRawBufferPointer(start: run, count: part.count * PageLimits.pageBytes)
             try onDisk { () throws(DiskError) in
-                try database.write(bytes, at: UInt64(first - 1) << PageLimits.pageShift)
+                try database.write(bytes, at: UInt64(part.lowerBound - 1) << PageLimits.pageShift)
             }
-            try side.write(entries, from: first)
+        }
+        for part in Self.runs(in: pages, countMax: 1 << 14, where: { staged.hash(of: $0) != nil }) {
+            let entries = part.compactMap(staged.header).map { ($0.index, $0.hash) }
+            try side.write(entries, from: part.lowerBound)
         }
         try onDisk { () throws(DiskError) in try database.sync() }
         try side.sync()
+    }
+
+    /// The ranges of at most `countMax` consecutive pages that satisfy `isIncluded`.
+    private static func runs(
+        in pages: Range<UInt32>, countMax: Int, where isIncluded: (UInt32) -> Bool
+    ) -> [Range<UInt32>] {
+        var runs: [Range<UInt32>] = []
+        for page in pages where isIncluded(page) {
+            if let last = runs.last, last.upperBound == page, last.count < countMax {
+                runs[runs.count - 1] = last.lowerBound..<page + 1
+            } else {
+                runs.append(page..<page + 1)
+            }
+        }
+        return runs
     }
 }

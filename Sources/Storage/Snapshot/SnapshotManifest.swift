@@ -1,15 +1,17 @@
 // SnapshotManifest.swift: a small file that records the progress of an incoming snapshot.
 // Belongs here: the encoding, atomic replacement. Never here: pages (StagedPages.swift).
 // Source of the layout: Docs.docc/Pages.md, "incoming". Integers are little-endian.
-// Received pages are "staged" in the file `pages`. Invariant: they are synced before a manifest that counts them.
+// Received pages are "staged" in its folder. Invariant: they are synced before a manifest that counts them.
 
 internal import CChecksum
 
 struct SnapshotManifest: Equatable {
     private static let magic: UInt64 = 0x5041_4E53_5452_414D
     private static let completeFlag: UInt8 = 1
+    /// Set if the prefix has pages, so that a release that does not know those files ignores the snapshot.
+    private static let prefixFlag: UInt8 = 2
     private static let bytesMax =
-        16 + 2 * StoreState.bytes + 4 + PageLimits.snapshotSegmentsMax * 12
+        20 + 2 * StoreState.bytes + 4 + PageLimits.snapshotSegmentsMax * 12
         + PageLimits.snapshotWantedMax * 4 + 4
 
     /// Whether every page is either staged or in the database file, so that the snapshot can be installed.
@@ -18,8 +20,8 @@ struct SnapshotManifest: Equatable {
     var base: StoreState
     /// The state of the sender's database in the latest attempt at the transfer.
     var state: StoreState
-    /// The number of valid records in the file `pages`.
-    var records: UInt32
+    /// The valid part of the staged files.
+    var extent: StagedPages.Extent
     /// The pages that this member already has; sent to the sender to resume the transfer.
     var baseline: SnapshotBaseline
 
@@ -28,9 +30,11 @@ struct SnapshotManifest: Equatable {
         bytes.append(Self.magic)
         // The database format is stored so that a release that does not support it ignores the snapshot.
         bytes.append(state.header.format.version)
-        bytes.append(isComplete ? Self.completeFlag : 0)
+        let hasPrefix = extent.prefixPages > 0
+        bytes.append((isComplete ? Self.completeFlag : 0) | (hasPrefix ? Self.prefixFlag : 0))
         bytes.append(UInt16(0))
-        bytes.append(records)
+        bytes.append(extent.records)
+        if hasPrefix { bytes.append(extent.prefixPages) }
         base.append(to: &bytes)
         state.append(to: &bytes)
         bytes += baseline.encoded()
@@ -40,13 +44,13 @@ struct SnapshotManifest: Equatable {
     }
 
     init(
-        isComplete: Bool, base: StoreState, state: StoreState, records: UInt32,
+        isComplete: Bool, base: StoreState, state: StoreState, extent: StagedPages.Extent,
         baseline: SnapshotBaseline
     ) {
         self.isComplete = isComplete
         self.base = base
         self.state = state
-        self.records = records
+        self.extent = extent
         self.baseline = baseline
     }
 
@@ -58,15 +62,19 @@ struct SnapshotManifest: Equatable {
             guard reader.integer(UInt64.self) == Self.magic,
                 let version = reader.integer(UInt8.self),
                 (1...StoreFormat.newest.version).contains(version),
-                let flags = reader.integer(UInt8.self), flags <= Self.completeFlag,
+                let flags = reader.integer(UInt8.self),
+                flags <= Self.completeFlag | Self.prefixFlag,
                 reader.integer(UInt16.self) == 0, let records = reader.integer(UInt32.self),
+                let prefixPages = flags & Self.prefixFlag == 0 ? 0 : reader.integer(UInt32.self),
+                prefixPages <= PageLimits.pagesMax,
                 let base = StoreState(&reader), let state = StoreState(&reader),
                 let baseline = SnapshotBaseline(&reader), reader.integer(UInt32.self) == sum,
                 reader.remaining == 0
             else { return nil }
             return SnapshotManifest(
-                isComplete: flags == Self.completeFlag, base: base, state: state,
-                records: records, baseline: baseline)
+                isComplete: flags & Self.completeFlag != 0, base: base, state: state,
+                extent: StagedPages.Extent(prefixPages: prefixPages, records: records),
+                baseline: baseline)
         }
         guard let read else { return nil }
         self = read

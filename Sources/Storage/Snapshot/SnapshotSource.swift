@@ -104,8 +104,12 @@ extension PageStore {
                 what: "the receiver has pages as of \(baseline.newestIndex), "
                     + "this member is at \(state.index)")
         }
+        withLock { $0.sentSnapshotIndex = state.index }
         return SnapshotSource(store: self, slot: slot, state: state, baseline: baseline)
     }
+
+    /// The log index of the last snapshot that was opened for another member, whose log will start after it.
+    package var sentSnapshotIndex: UInt64 { withLock { $0.sentSnapshotIndex } }
 
     /// The index of the entry that last changed a page as of `index`.
     ///

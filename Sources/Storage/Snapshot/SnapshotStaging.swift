@@ -50,7 +50,7 @@ public final class SnapshotStaging {
 
     /// Opens the staging area of a data directory, keeping the pages of an earlier attempt if they are still usable.
     ///
-    /// This reads and verifies all staged pages, so do not call it on a latency-sensitive thread.
+    /// This reads and verifies all staged records, so do not call it on a latency-sensitive thread.
     ///
     /// - Parameters:
     ///   - disk: the file system.
@@ -67,29 +67,27 @@ public final class SnapshotStaging {
             try disk.createDirectory(folder)
             try disk.syncDirectory(directory)
         }
-        let file = try onDisk { () throws(DiskError) in
-            let file = try disk.open("\(folder)/pages", create: true)
-            // The file's directory entry must be durable before a manifest refers to its records.
+        let pages = try onDisk { () throws(DiskError) in
+            let pages = try StagedPages(disk, folder)
+            // The files' directory entries must be durable before a manifest refers to their pages.
             try disk.syncDirectory(folder)
-            return file
+            return pages
         }
         if let found = try SnapshotManifest.load(disk, folder), found.isResumable(for: base),
             let baseline = found.baseline.addingWanted(corrupt),
-            let pages = try StagedPages.load(
-                file, count: found.records, pageCount: found.state.pageCount)
+            try pages.load(found.extent, pageCount: found.state.pageCount)
         {
+            try pages.trim()
             return SnapshotStaging(
                 disk: disk, directory: directory, pages: pages, base: found.base,
                 newest: found.state, previousBaseline: baseline)
         }
-        try onDisk { () throws(DiskError) in
-            try SnapshotManifest.remove(disk, folder)
-            try file.truncate(to: 0)
-        }
+        try onDisk { () throws(DiskError) in try SnapshotManifest.remove(disk, folder) }
+        try pages.clear()
         let local = SnapshotBaseline(base, wanted: corrupt)
         let trustedBase = local == nil ? .empty : base
         return SnapshotStaging(
-            disk: disk, directory: directory, pages: StagedPages(file: file), base: trustedBase,
+            disk: disk, directory: directory, pages: pages, base: trustedBase,
             newest: trustedBase, previousBaseline: local ?? .empty)
     }
 
@@ -102,7 +100,7 @@ public final class SnapshotStaging {
         try onDisk { () throws(DiskError) in
             guard try disk.exists(folder) else { return }
             try SnapshotManifest.remove(disk, folder)
-            try disk.remove("\(folder)/pages")
+            for name in StagedPages.names { try disk.remove("\(folder)/\(name)") }
         }
     }
 
@@ -129,6 +127,9 @@ public final class SnapshotStaging {
         return baseline
     }
 
+    /// How far the current attempt has got through the database, in percent.
+    package var percent: Int { Int(lastPage) * 100 / max(1, Int(attempt?.pageCount ?? 0)) }
+
     /// Begins an attempt; the chunks that follow must hold pages of the sender's `state`, in ascending order.
     ///
     /// - Throws: `busy` if this member already has pages newer than `state`; use another sender then. `disk` after an
@@ -143,20 +144,19 @@ public final class SnapshotStaging {
                     + "pages as of \(newest.index) are here already")
         }
         // A lower bound on the pages still to arrive: those past the end of the local file.
-        let incomingPages = Int(state.pageCount) - Int(base.pageCount) - Int(pages.count)
+        let incomingPages = Int(state.pageCount) - Int(base.pageCount) - pages.extent.total
         try checkSpace(
-            for: state,
-            reserving: UInt64(
-                max(0, incomingPages) * StagedPages.recordBytes + LogLimits.segmentBytes))
+            for: state, staging: max(0, incomingPages) * StagedPages.recordBytes,
+            logging: LogLimits.segmentBytes)
         attempt = state
         pages.reserve(pageCount: state.pageCount)
     }
 
-    /// Checks that there is disk space for the database to grow to `state`, plus `bytes`.
+    /// Checks that there is disk space for the database to grow to `state`, and for more staged and logged bytes.
     ///
     /// If there is not, drops all staged pages and throws.
     private func checkSpace(
-        for state: StoreState, reserving bytes: UInt64
+        for state: StoreState, staging stagedBytes: Int = 0, logging logBytes: Int = 0
     ) throws(StorageError) {
         let files = try onDisk { () throws(DiskError) in
             (
@@ -165,8 +165,13 @@ public final class SnapshotStaging {
                 try disk.freeBytes(directory)
             )
         }
-        let growth = try state.growth(of: files.0, SideFile(file: files.1))
-        guard files.2 < growth + bytes else { return }
+        // A member without a database renames the staged one, and its log is still empty.
+        let isNew = try onDisk { () throws(DiskError) in try files.0.size() == 0 }
+        let growth =
+            isNew
+            ? UInt64(state.pageCount) * UInt64(SideFile.entryBytes)
+            : try state.growth(of: files.0, SideFile(file: files.1)) + UInt64(logBytes)
+        guard files.2 < growth + UInt64(stagedBytes) else { return }
         try startOver()
         throw .disk(.full(path: folder))
     }
@@ -184,7 +189,7 @@ public final class SnapshotStaging {
         return attempt
     }
 
-    /// Stages a chunk, and saves progress every 16 MiB.
+    /// Stages a chunk, and saves progress every 64 MiB.
     ///
     /// A rejected chunk ends the attempt; the next attempt resumes from `baseline`.
     /// - Throws: `corrupt` if the chunk is malformed or out of order. `busy` if no attempt is active. Also `busy` if
@@ -202,8 +207,7 @@ public final class SnapshotStaging {
     }
 
     private func take(_ chunk: [UInt8], of state: StoreState) throws(StorageError) {
-        var records: [UInt8] = []
-        var headers: [SnapshotPageHeader] = []
+        var batch = StagedPages.Batch(isFullTransfer: base == .empty)
         var last = lastPage
         try SnapshotChunk.read(chunk) { (header, bytes) throws(StorageError) in
             guard header.page > last, header.page <= state.pageCount else {
@@ -215,30 +219,29 @@ public final class SnapshotStaging {
                     "page \(header.page) as of \(header.index), the state is of \(state.index)")
             }
             last = header.page
-            StagedPages.encode(header, bytes, to: &records)
-            headers.append(header)
+            pages.add(header, bytes, to: &batch)
         }
-        try checkResendLimit(headers.count, state)
-        do throws(DiskError) {
-            try pages.append(records, headers)
-        } catch {
+        try checkResendLimit(batch.count, state)
+        do throws(StorageError) {
+            try pages.append(batch)
+        } catch .disk(let error) {
             throw recordIfPermanent(error)
         }
         newest = state
         lastPage = last
-        unsavedBytes += records.count
+        unsavedBytes += batch.count * PageLimits.pageBytes
     }
 
     /// Restarts the transfer if pages resent by repeated attempts take too much disk space.
     private func checkResendLimit(_ more: Int, _ state: StoreState) throws(StorageError) {
         let bound =
             PageLimits.stagedRecordsPerPage * max(Int(state.pageCount), PageLimits.chunkPagesMax)
-        guard Int(pages.count) + more > bound else { return }
+        guard pages.extent.total + more > bound else { return }
         try startOver()
         throw .busy(what: "a snapshot transfer was interrupted too often and restarts")
     }
 
-    /// Makes the progress so far durable; call when a connection closes.
+    /// Makes the progress so far durable; call from time to time, and when a connection closes.
     ///
     /// - Throws: `disk`, which is permanent unless writing the manifest found the disk full.
     public func save() throws(StorageError) {
@@ -248,14 +251,14 @@ public final class SnapshotStaging {
     }
 
     private func save(isComplete: Bool) throws(StorageError) {
-        do throws(DiskError) {
+        do throws(StorageError) {
             try pages.sync()
         } catch {
-            failure = .disk(error)
-            throw .disk(error)
+            failure = error
+            throw error
         }
         let manifest = SnapshotManifest(
-            isComplete: isComplete, base: base, state: newest, records: pages.count,
+            isComplete: isComplete, base: base, state: newest, extent: pages.extent,
             baseline: baseline)
         do throws(DiskError) {
             try manifest.store(disk, folder)
@@ -303,7 +306,7 @@ public final class SnapshotStaging {
             try startOver()
             throw .logDivergence(index: index, member: 0)
         }
-        try checkSpace(for: state, reserving: 0)
+        try checkSpace(for: state)
         newest = state
         lastPage = state.pageCount
         endAttempt()
@@ -321,12 +324,12 @@ public final class SnapshotStaging {
 
     /// Drops all staged pages and stops reusing local pages, so that the next attempt is a full transfer.
     private func startOver() throws(StorageError) {
-        do throws(DiskError) {
-            try SnapshotManifest.remove(disk, folder)
+        do throws(StorageError) {
+            try onDisk { () throws(DiskError) in try SnapshotManifest.remove(disk, folder) }
             try pages.clear()
         } catch {
-            failure = .disk(error)
-            throw .disk(error)
+            failure = error
+            throw error
         }
         base = .empty
         newest = .empty

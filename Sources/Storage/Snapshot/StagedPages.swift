@@ -1,19 +1,44 @@
-// StagedPages.swift: the append-only file of received snapshot pages, and its in-memory index.
+// StagedPages.swift: the append-only files of received snapshot pages, and their in-memory index.
 // Belongs here: records and their lookup table. Never here: the progress of the transfer (SnapshotStaging.swift).
-// Source of the layout: Docs.docc/Pages.md, "incoming". If a page was received twice, the later record wins.
+// Source of the layout: Docs.docc/Pages.md, "incoming". In a full transfer, pages that arrive in order extend the
+// prefix. All others become records. If a page was received twice, the later record wins.
 // The index takes 20 bytes per database page, about half of what the page store's own table of pages takes.
 
 internal import CChecksum
 
-/// The file `incoming/pages`, with one record for each received ("staged") page; confined to its owner's thread.
+/// The received ("staged") pages: a `StagedPrefix`, and the records in `incoming/pages`; confined to one thread.
 final class StagedPages {
+    /// How many pages the files hold.
+    struct Extent: Equatable {
+        var prefixPages: UInt32 = 0
+        var records: UInt32 = 0
+
+        var total: Int { Int(prefixPages) + Int(records) }
+    }
+
+    /// Pages that are not written yet.
+    struct Batch {
+        fileprivate let isFullTransfer: Bool
+        fileprivate var prefix: [SnapshotPageHeader] = []
+        fileprivate var prefixBytes: [UInt8] = []
+        fileprivate var records: [SnapshotPageHeader] = []
+        fileprivate var recordBytes: [UInt8] = []
+
+        var count: Int { prefix.count + records.count }
+
+        init(isFullTransfer: Bool) { self.isFullTransfer = isFullTransfer }
+    }
+
+    static let names = ["pages"] + StagedPrefix.names
     static let headerBytes = 24
     static let recordBytes = headerBytes + PageLimits.pageBytes
     private static let recordsPerRead = 64
 
     private let file: any DiskFile
-    /// The number of records, including those not yet synced.
-    private(set) var count: UInt32 = 0
+    private let prefix: StagedPrefix
+    /// Includes the pages that are not yet synced.
+    private(set) var extent = Extent()
+    private var syncedExtent = Extent()
     /// The 1-based number of each page's newest record, or 0 if it has none; indexed by page number minus one.
     private var recordNumbers: [UInt32] = []
     /// The hash of each staged page; indexed by page number minus one.
@@ -21,27 +46,47 @@ final class StagedPages {
     /// The log index of each staged page's last change; indexed by page number minus one.
     private var lastChanges: [UInt64] = []
 
-    /// Starts with no records, ignoring the file's existing contents.
-    init(file: any DiskFile) {
-        self.file = file
+    /// Opens or creates the files, and ignores their contents until `load`.
+    ///
+    /// - Parameter database: the prefix's pages, if they have become the database file.
+    init(_ disk: any Disk, _ folder: String, database: (any DiskFile)? = nil) throws(DiskError) {
+        file = try disk.open("\(folder)/pages", create: true)
+        prefix = try StagedPrefix(disk, folder, database: database)
     }
 
-    /// Reads and verifies the first `count` records; nil if any is missing or corrupt.
-    static func load(
-        _ file: any DiskFile, count: UInt32, pageCount: UInt32
-    ) throws(StorageError) -> StagedPages? {
-        let pages = StagedPages(file: file)
-        pages.reserve(pageCount: pageCount)
-        let buffer = StagedRecords(capacity: recordsPerRead)
-        while pages.count < count {
-            let wanted = min(recordsPerRead, Int(count - pages.count))
-            guard try buffer.read(file, from: pages.count, count: wanted) else { return nil }
+    /// Reads the index of the prefix, and verifies the records; returns false if any is missing or corrupt.
+    ///
+    /// The pages of the prefix may be a whole database, so they are verified only when they are read.
+    /// - Parameter pageCount: the size of the snapshot; later pages of the prefix are obsolete, and may be gone.
+    func load(_ stored: Extent, pageCount: UInt32) throws(StorageError) -> Bool {
+        reserve(pageCount: pageCount)
+        try prefix.loadHeaders(count: stored.prefixPages, registerInPrefix)
+        guard extent.prefixPages == stored.prefixPages,
+            try prefix.holds(min(stored.prefixPages, pageCount))
+        else { return false }
+        let buffer = StagedRecords(capacity: Self.recordsPerRead)
+        while extent.records < stored.records {
+            let wanted = min(Self.recordsPerRead, Int(stored.records - extent.records))
+            guard try buffer.read(file, from: extent.records, count: wanted) else { return false }
             for position in 0..<wanted {
-                guard let header = buffer.header(position) else { return nil }
-                pages.register(header)
+                guard let header = buffer.header(position) else { return false }
+                registerRecord(header)
             }
         }
-        return pages
+        syncedExtent = stored
+        return true
+    }
+
+    /// Whether the pages of the prefix through `pageCount` match their hashes, unless a record replaces them.
+    func verifyPrefix(pageCount: UInt32) throws(StorageError) -> Bool {
+        let page = UnsafeMutableRawPointer.allocate(byteCount: PageLimits.pageBytes, alignment: 64)
+        defer { page.deallocate() }
+        for number in stride(from: 1, through: pageCount, by: 1) where isInPrefix(number) {
+            guard let header = header(of: number), try prefix.read(header, to: page) else {
+                return false
+            }
+        }
+        return true
     }
 
     func reserve(pageCount: UInt32) {
@@ -54,57 +99,103 @@ final class StagedPages {
 
     private func register(_ header: SnapshotPageHeader) {
         reserve(pageCount: header.page)
-        count += 1
-        recordNumbers[Int(header.page) - 1] = count
         hashes[Int(header.page) - 1] = header.hash
         lastChanges[Int(header.page) - 1] = header.index
     }
 
-    /// The hash of a staged page, or nil if it is not staged; pages count from 1.
-    func hash(of page: UInt32) -> UInt64? {
-        let position = Int(page) - 1
-        guard position < recordNumbers.count, recordNumbers[position] != 0 else { return nil }
-        return hashes[position]
+    private func registerInPrefix(_ header: SnapshotPageHeader) {
+        register(header)
+        extent.prefixPages += 1
     }
+
+    private func registerRecord(_ header: SnapshotPageHeader) {
+        register(header)
+        extent.records += 1
+        recordNumbers[Int(header.page) - 1] = extent.records
+    }
+
+    private func hasRecord(_ page: UInt32) -> Bool {
+        page <= recordNumbers.count && recordNumbers[Int(page) - 1] != 0
+    }
+
+    /// Whether the newest copy of a page is the one in the prefix.
+    func isInPrefix(_ page: UInt32) -> Bool { page <= extent.prefixPages && !hasRecord(page) }
+
+    /// The header of a staged page, or nil if it is not staged; pages count from 1.
+    func header(of page: UInt32) -> SnapshotPageHeader? {
+        guard page <= extent.prefixPages || hasRecord(page) else { return nil }
+        return SnapshotPageHeader(
+            page: page, index: lastChanges[Int(page) - 1], hash: hashes[Int(page) - 1])
+    }
+
+    /// The hash of a staged page, or nil if it is not staged.
+    func hash(of page: UInt32) -> UInt64? { header(of: page)?.hash }
 
     /// The hash of a staged page that was last changed after `index`; nil for any other page.
     func hash(of page: UInt32, changedAfter index: UInt64) -> UInt64? {
         hash(of: page).flatMap { lastChanges[Int(page) - 1] > index ? $0 : nil }
     }
 
-    /// Appends encoded records to the file and the index; if the write fails, the index is unchanged.
-    func append(_ records: [UInt8], _ headers: [SnapshotPageHeader]) throws(DiskError) {
-        try file.write(records, at: UInt64(count) * UInt64(Self.recordBytes))
-        for header in headers { register(header) }
+    /// Adds a page to a batch; the pages must ascend.
+    func add(_ header: SnapshotPageHeader, _ page: UnsafeRawPointer, to batch: inout Batch) {
+        guard batch.isFullTransfer, header.page == Int(extent.prefixPages) + batch.prefix.count + 1,
+            !hasRecord(header.page)
+        else {
+            batch.records.append(header)
+            return Self.encode(header, page, to: &batch.recordBytes)
+        }
+        batch.prefix.append(header)
+        batch.prefixBytes += UnsafeRawBufferPointer(start: page, count: PageLimits.pageBytes)
     }
 
-    func sync() throws(DiskError) {
-        try file.sync()
+    /// Appends a batch to the files and the index; if a write fails, the index is unchanged.
+    func append(_ batch: Batch) throws(StorageError) {
+        try prefix.write(batch.prefix, batch.prefixBytes)
+        if !batch.records.isEmpty {
+            try onDisk { () throws(DiskError) in try file.write(batch.recordBytes, at: fileBytes) }
+        }
+        batch.prefix.forEach(registerInPrefix)
+        batch.records.forEach(registerRecord)
     }
 
-    func clear() throws(DiskError) {
-        count = 0
-        recordNumbers = []
-        hashes = []
-        lastChanges = []
-        try file.truncate(to: 0)
+    private var fileBytes: UInt64 { UInt64(extent.records) * UInt64(Self.recordBytes) }
+
+    func sync() throws(StorageError) {
+        if extent.prefixPages > syncedExtent.prefixPages { try prefix.sync() }
+        if extent.records > syncedExtent.records {
+            try onDisk { () throws(DiskError) in try file.sync() }
+        }
+        syncedExtent = extent
     }
 
-    /// Copies a staged page to `output` and returns its header; nil if the record is corrupt.
+    /// Removes what the files hold beyond `extent`; after a failed sync, such blocks are not safe to overwrite.
+    func trim() throws(StorageError) {
+        try prefix.truncate(to: extent.prefixPages)
+        try onDisk { () throws(DiskError) in try file.truncate(to: fileBytes) }
+    }
+
+    func clear() throws(StorageError) {
+        (extent, syncedExtent) = (Extent(), Extent())
+        (recordNumbers, hashes, lastChanges) = ([], [], [])
+        try trim()
+    }
+
+    /// Copies a staged page to `output`; returns false if it is corrupt.
     func read(
         _ page: UInt32, _ buffer: StagedRecords, to output: UnsafeMutableRawPointer
-    ) throws(StorageError) -> SnapshotPageHeader? {
-        let recordNumber = recordNumbers[Int(page) - 1]
-        precondition(recordNumber > 0, "page \(page) is not staged")
-        guard try buffer.read(file, from: recordNumber - 1, count: 1),
-            let header = buffer.header(0),
-            header.page == page
-        else { return nil }
+    ) throws(StorageError) -> Bool {
+        guard let header = header(of: page) else {
+            preconditionFailure("page \(page) is not staged")
+        }
+        guard hasRecord(page) else { return try prefix.read(header, to: output) }
+        guard try buffer.read(file, from: recordNumbers[Int(page) - 1] - 1, count: 1),
+            buffer.header(0) == header
+        else { return false }
         output.copyMemory(from: buffer.page(0), byteCount: PageLimits.pageBytes)
-        return header
+        return true
     }
 
-    static func encode(
+    private static func encode(
         _ header: SnapshotPageHeader, _ page: UnsafeRawPointer, to bytes: inout [UInt8]
     ) {
         let start = bytes.count
