@@ -27,6 +27,8 @@ package struct MemberReport: FieldMessage {
         case partial
         /// The member has stopped leading in `term`, because it heard from no quorum; only in unsolicited reports.
         case steppedDown
+        /// The member's disk is too small for the snapshot that it needs.
+        case lacksSnapshotSpace
     }
 
     package var id: UInt64 = 0
@@ -111,6 +113,11 @@ package struct MemberReport: FieldMessage {
     package static var empty: Self { Self() }
 
     package func has(_ condition: Condition) -> Bool { conditions.contains(condition.rawValue) }
+
+    /// Whether the member can take no entries until it has installed a snapshot; one that repairs itself can.
+    var awaitsSnapshot: Bool {
+        (has(.receivingSnapshot) || has(.lacksSnapshotSpace)) && !has(.corrupt)
+    }
 
     package mutating func set(_ condition: Condition, if isTrue: Bool = true) {
         if isTrue { conditions.append(condition.rawValue) }

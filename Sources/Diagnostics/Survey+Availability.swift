@@ -58,14 +58,7 @@ extension Survey {
                     "Others are running in another cluster, which may be the one to keep, so do not run \"martlet "
                     + "recover\" here. Resolve the other findings.")
         }
-        guard present.count < quorum else {
-            return Finding(
-                .quorumLost, .critical, "There is no leader, so writes fail.", evidence: evidence,
-                fix:
-                    "Enough members are running, so do not run \"martlet recover\". Repair what keeps them from "
-                    + "connecting to each other. If there is no other finding, an election may be under way."
-            )
-        }
+        guard present.count < quorum else { return quorumWithoutCommits(evidence) }
         let ranked = reporting.sorted {
             ($0.report.lastTerm, $0.report.lastIndex) > ($1.report.lastTerm, $1.report.lastIndex)
         }
@@ -84,6 +77,31 @@ extension Survey {
                 + "lost, stop \(best) and run \"martlet recover --data-dir=\(directory)\" on it: see \"Quorum loss\" "
                 + "in Troubleshooting.md."
         )
+    }
+
+    /// The finding for a cluster that cannot commit, although enough voters are running.
+    private func quorumWithoutCommits(_ evidence: [String]) -> Finding {
+        let enough = "Enough members are running, so do not run \"martlet recover\". "
+        guard leader != nil,
+            let awaited = voters.first(where: { $0.report?.awaitsSnapshot == true })
+        else {
+            return Finding(
+                .quorumLost, .critical, "There is no leader, so writes fail.", evidence: evidence,
+                fix: enough
+                    + "Repair what keeps them from connecting to each other. If there is no other finding, an "
+                    + "election may be under way.")
+        }
+        return Finding(
+            .quorumLost, .critical, "Writes fail until \(awaited.name) has installed a snapshot.",
+            evidence: evidence,
+            fix: enough
+                + (spaceAdvice(for: awaited)
+                    ?? "Wait for the snapshot, or start a voter that is down."))
+    }
+
+    private func spaceAdvice(for member: Member) -> String? {
+        guard member.report?.has(.lacksSnapshotSpace) == true else { return nil }
+        return "Free space on \(member.name), or enlarge its disk. It tries again every 30 s."
     }
 
     private var differentClusters: Finding? {
@@ -182,10 +200,13 @@ extension Survey {
                 : "It does not follow the leader \(leader.name)."
         ]
         if report.has(.receivingSnapshot) { evidence.append("It is receiving a snapshot.") }
+        if report.has(.lacksSnapshotSpace) {
+            evidence.append("Its disk has no space for the snapshot that it needs.")
+        }
         return Finding(
             .lagging, .degradation, "\(member.name) is lagging.", evidence: evidence,
-            fix:
-                "Run \"martlet status\" again to see whether the lag shrinks. If not, resolve the other findings, or "
+            fix: spaceAdvice(for: member)
+                ?? "Run \"martlet status\" again to see whether the lag shrinks. If not, resolve the other findings, or "
                 + "check its disk, its link to the leader (firewalls, MTU), and \(logs(of: [member]))."
         )
     }

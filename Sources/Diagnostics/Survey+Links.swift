@@ -56,6 +56,8 @@ extension Survey {
             guard let report = from.report, !report.has(.partial), to.report != nil,
                 let link = report.link(to: to.row.id)
             else { return nil }
+            // A member that waits for its snapshot does not know the members that were added after it.
+            if to.report?.awaitsSnapshot == true, link.failure?.fault == .rejected { return nil }
             (self.from, self.to, self.link, isWorking) = (
                 from.name, to, link, report.reaches(to.row.id)
             )

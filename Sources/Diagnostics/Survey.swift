@@ -174,7 +174,8 @@ package struct Survey {
     /// Whether a member is stalled, or is further behind than in-flight entries explain.
     func isLagging(_ member: Member) -> Bool {
         guard let leader = leader?.report, let report = member.report else { return false }
-        return report.has(.stalled) || report.applied < leader.earlierCommitted
+        return report.has(.stalled) || report.awaitsSnapshot
+            || report.applied < leader.earlierCommitted
     }
 
     /// Whether a member is the leader or follows it.
@@ -186,7 +187,8 @@ package struct Survey {
 
     /// How many more voters may fail; negative if there is no quorum.
     package var tolerance: Int {
-        guard voters.count(where: isFollowing) >= quorum else { return -1 }
+        let able = voters.count { isFollowing($0) && $0.report?.awaitsSnapshot != true }
+        guard able >= quorum else { return -1 }
         return max(0, voters.count(where: isWorking) - quorum)
     }
 

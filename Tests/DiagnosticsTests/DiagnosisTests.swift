@@ -29,6 +29,23 @@ import Testing
         #expect(diagnosis.verdict == "degraded, tolerates no failure")
     }
 
+    @Test func aVoterThatAwaitsASnapshotCannotCommit() {
+        let all = reports { $0.set(.receivingSnapshot, if: $0.id == 3) }
+        let copying = Diagnosis(Survey(reports: all), ignoring: [.noBackups])
+        #expect(copying.findings.map(\.kind) == [.lagging])
+        #expect(copying.verdict == "degraded, tolerates no failure")
+        let stuck = Diagnosis(Survey(reports: [all[0], all[2]]))
+        #expect(stuck.findings.first?.kind == .quorumLost)
+        #expect(stuck.findings.first?.fix.contains("Wait for the snapshot") == true)
+    }
+
+    @Test func aDiskThatIsTooSmallForTheSnapshotIsNamed() {
+        let all = reports { $0.set(.lacksSnapshotSpace, if: $0.id == 3) }
+        let finding = Diagnosis(Survey(reports: all)).findings.first { $0.kind == .lagging }
+        #expect(finding?.evidence.last == "Its disk has no space for the snapshot that it needs.")
+        #expect(finding?.fix.hasPrefix("Free space on n3") == true)
+    }
+
     @Test(arguments: [([], "LimitNOFILE="), (["connection-refused"], "the memory limit")])
     func refusedConnectionsNameTheirCause(shortages: [String], remedy: String) {
         let full = reports {

@@ -118,6 +118,11 @@ final class BootstrapExchange: PeerHandler {
         let description: String
     }
 
+    /// The peer has accepted the connection and closed it, as one does that has no member list yet.
+    struct Closed: Error, CustomStringConvertible {
+        let description = "the connection was closed without a response"
+    }
+
     private let promise: EventLoopPromise<[UInt8]>
     /// True until a handshake completes or the request fails.
     private let isWaiting = Atomic(true)
@@ -166,7 +171,7 @@ final class BootstrapExchange: PeerHandler {
 
     func peerClosed(_ connection: PeerConnection) {
         guard connection.state === self else { return }
-        fail(NoResponse(description: "the connection was closed without a response"))
+        fail(Closed())
     }
 
     func peerReceived(_ connection: PeerConnection, kind: UInt8, payload: ByteBuffer) {

@@ -79,6 +79,8 @@ final class TransferCounts: Sendable {
 /// The metrics of all current peers; thread-safe.
 final class PeerMetrics: Sendable {
     private let members = Mutex<[(id: MemberID, counts: PeerCounts)]>([])
+    /// The index that was applied when the last attempt to fetch a snapshot found the disk too small; else nil.
+    let lackedSnapshotSpaceAt = Mutex<LogIndex?>(nil)
 
     /// Returns a peer's metrics, or a throwaway instance if `update` has not listed the peer.
     ///

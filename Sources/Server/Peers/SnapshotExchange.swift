@@ -10,6 +10,7 @@ internal import Member
 internal import NIOCore
 internal import Raft
 internal import Storage
+internal import Synchronization
 internal import Transport
 
 final class SnapshotExchange: @unchecked Sendable {
@@ -70,7 +71,11 @@ final class SnapshotExchange: @unchecked Sendable {
             disk: disk,
             directory: directory, counts: metrics.counts(of: member).snapshotsReceived,
             logger: logger, notify: notify
-        ) { [self] isComplete, error in ended(isComplete, error) }
+        ) { [self, status = network.inbox.status] isComplete, error in
+            let isFull = if case .disk(.full)? = error { true } else { false }
+            metrics.lackedSnapshotSpaceAt.withLock { $0 = isFull ? status.applied : nil }
+            ended(isComplete, error)
+        }
         newReceiver.start(urls: urls, reaching: index, over: network, after: receiver)
         receiver = newReceiver
         return true

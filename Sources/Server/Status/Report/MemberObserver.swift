@@ -208,6 +208,8 @@ final class MemberObserver: Sendable {
         report.set(.stalled, if: status.isStalled)
         report.set(.hung, if: status.hungLoop != nil)
         report.set(.receivingSnapshot, if: metrics.peers.isReceivingSnapshot)
+        let lackedSpaceAt = metrics.peers.lackedSnapshotSpaceAt.withLock { $0 }
+        report.set(.lacksSnapshotSpace, if: lackedSpaceAt == status.applied)
     }
 
     private func addSettings(to report: inout MemberReport) {

@@ -40,7 +40,7 @@ struct TrialConnection: Sendable {
             for _ in 0..<3 {
                 guard
                     case .failure(let error) = Result(catching: { try exchange(url, tls, resolver) }
-                    )
+                    ), !(error is BootstrapExchange.Closed)
                 else { return nil }
                 failure =
                     (error as? PeerError).map { ConnectionFailure($0.fault, $0.description) }
