@@ -206,8 +206,8 @@ extension Survey {
         return Finding(
             .lagging, .degradation, "\(member.name) is lagging.", evidence: evidence,
             fix: spaceAdvice(for: member)
-                ?? "Run \"martlet status\" again to see whether the lag shrinks. If not, resolve the other findings, or "
-                + "check its disk, its link to the leader (firewalls, MTU), and \(logs(of: [member]))."
+                ?? "Run \"martlet status\" again to see whether the lag shrinks. If not, resolve the other findings, "
+                + "or check its disk, its link to the leader (firewalls, MTU), and \(logs(of: [member]))."
         )
     }
 
