@@ -102,6 +102,12 @@ import Testing
         #expect(size.bytes > 1 << 20)
     }
 
+    @Test("the wrapped disk decides whether a rename is local")
+    func localRename() throws {
+        let disk: any Disk = PacedDisk(ModelDisk(.card), logSyncs: syncs)
+        #expect(try !disk.renameIfLocal("incoming/db", to: "db"))
+    }
+
     @Test("the WAL's segments are not paced")
     func segments() throws {
         let device = ModelDisk(.card)
@@ -192,6 +198,7 @@ private final class ModelDisk: Disk, DiskFile {
     func createDirectory(_ path: String) {}
     func remove(_ path: String) {}
     func rename(_ from: String, to: String) {}
+    func renameIfLocal(_ from: String, to: String) -> Bool { false }
     func syncDirectory(_ path: String) {}
     func freeBytes(_ path: String) -> UInt64 { .max }
     func lock(_ path: String) throws(DiskError) -> any DiskLock { throw .locked(path: path) }

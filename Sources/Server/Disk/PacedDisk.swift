@@ -9,8 +9,8 @@ internal import Storage
 internal import Synchronization
 
 /// Forwards all operations to another disk; a write may block, so no event loop may write through it.
-final class PacedDisk: Disk {
-    private let disk: any Disk
+final class PacedDisk: DiskWrapper {
+    let disk: any Disk
     private let logDirectory: String?
     private let logSyncs: LogSyncs
     private let clock: @Sendable () -> UInt64
@@ -38,18 +38,6 @@ final class PacedDisk: Disk {
         return PacedFile(
             try disk.open(path, create: create), isLog: isLog, logSyncs: logSyncs, clock: clock)
     }
-
-    func exists(_ path: String) throws(DiskError) -> Bool { try disk.exists(path) }
-    func list(_ directory: String) throws(DiskError) -> [String] { try disk.list(directory) }
-    func createDirectory(_ path: String) throws(DiskError) { try disk.createDirectory(path) }
-    func remove(_ path: String) throws(DiskError) { try disk.remove(path) }
-    func rename(_ from: String, to: String) throws(DiskError) { try disk.rename(from, to: to) }
-    func renameIfLocal(_ from: String, to: String) throws(DiskError) -> Bool {
-        try disk.renameIfLocal(from, to: to)
-    }
-    func syncDirectory(_ path: String) throws(DiskError) { try disk.syncDirectory(path) }
-    func freeBytes(_ path: String) throws(DiskError) -> UInt64 { try disk.freeBytes(path) }
-    func lock(_ path: String) throws(DiskError) -> any DiskLock { try disk.lock(path) }
 }
 
 private final class PacedFile: DiskFile {

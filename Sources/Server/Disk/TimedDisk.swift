@@ -9,8 +9,8 @@ internal import Storage
 internal import Synchronization
 
 /// Forwards all operations to another disk, and records their metrics.
-final class TimedDisk: Disk {
-    private let disk: any Disk
+final class TimedDisk: DiskWrapper {
+    let disk: any Disk
     private let logDirectory: String
     private let metrics: DiskMetrics
     private let slowSyncs: RateLimitedWarning
@@ -46,18 +46,6 @@ final class TimedDisk: Disk {
         return path.hasSuffix("db.meta")
             ? metrics.backendCommitSeconds : metrics.databaseSyncSeconds
     }
-
-    func exists(_ path: String) throws(DiskError) -> Bool { try disk.exists(path) }
-    func list(_ directory: String) throws(DiskError) -> [String] { try disk.list(directory) }
-    func createDirectory(_ path: String) throws(DiskError) { try disk.createDirectory(path) }
-    func remove(_ path: String) throws(DiskError) { try disk.remove(path) }
-    func rename(_ from: String, to: String) throws(DiskError) { try disk.rename(from, to: to) }
-    func renameIfLocal(_ from: String, to: String) throws(DiskError) -> Bool {
-        try disk.renameIfLocal(from, to: to)
-    }
-    func syncDirectory(_ path: String) throws(DiskError) { try disk.syncDirectory(path) }
-    func freeBytes(_ path: String) throws(DiskError) -> UInt64 { try disk.freeBytes(path) }
-    func lock(_ path: String) throws(DiskError) -> any DiskLock { try disk.lock(path) }
 }
 
 private final class TimedFile: DiskFile {
