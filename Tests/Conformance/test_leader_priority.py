@@ -28,7 +28,8 @@ def test_two_servers_lead_and_the_arbiter_only_when_it_must():
             first.start()
             wait_until(lambda: "has a higher priority" in second.log() and cluster.agreed() == 0, "the transfer")
             first.stop()
-            assert cluster.wait_agreed([second, arbiter]) == 1
+            # On a busy host the second server may be too slow for this transfer, and then takes over from the arbiter.
+            wait_until(lambda: cluster.agreed([second, arbiter]) == 1, "the second server's leadership")
             count = len(revisions)
             wait_until(lambda: len(revisions) > count + 5, "more writes")
         assert revisions == list(range(2, len(revisions) + 2))

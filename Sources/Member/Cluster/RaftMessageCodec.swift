@@ -28,7 +28,7 @@ package struct SenderStamp: Hashable, Sendable {
     var capacity = MemberCapacity()
     /// Whether the sender has a long read that bulk work would endanger (`ReaderPrecedence`).
     var hasLongReader = false
-    /// Set only on responses to heartbeats.
+    /// Set only on responses to heartbeats and votes; a new leader sends its first heartbeat an interval later.
     var candidacy = Candidacy()
     /// On a request to take over, whether the sender only leaves or gives way to a priority (`LeaderPreference`).
     var isRoutineTransfer = false

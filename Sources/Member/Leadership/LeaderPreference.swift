@@ -53,7 +53,7 @@ struct LeaderPreference {
 
     mutating func note(_ message: Message, stamp: SenderStamp, now: Tick) {
         switch message.body {
-        case .heartbeatAnswer:
+        case .heartbeatAnswer, .voteAnswer:
             var peer = peers[message.from] ?? Peer()
             (peer.candidacy, peer.heard) = (stamp.candidacy, now)
             peer.candidacy.isUnfit = peer.candidacy.isUnfit || stamp.isDiskFull

@@ -282,9 +282,9 @@ package final class SharedStatus: Sendable {
         switch message.body {
         case .append(_, let entries, _) where !entries.isEmpty:
             stamp.receipts = receipts.withLock { $0.receipts(of: entries) }
-        case .heartbeat, .preVoteRequest, .preVoteAnswer, .voteRequest, .voteAnswer:
-            stamp.capacity = capacity
-        case .heartbeatAnswer: (stamp.capacity, stamp.candidacy) = (capacity, candidacy)
+        case .heartbeat, .preVoteRequest, .preVoteAnswer, .voteRequest: stamp.capacity = capacity
+        case .heartbeatAnswer, .voteAnswer:
+            (stamp.capacity, stamp.candidacy) = (capacity, candidacy)
         case .timeoutNow: stamp.isRoutineTransfer = isRoutineTransfer
         default: break
         }

@@ -51,6 +51,22 @@ import Testing
         #expect(waits[1] > waits[0] * 3 / 2 && waits[2] > waits[1] * 3 / 2, "\(waits)")
     }
 
+    @Test("a leader that stops before its first heartbeat already knows the priorities")
+    func justElected() throws {
+        let world = try ClusterWorld(3) {
+            $0.leaderPriority = $0.member.id == ClusterWorld.id(0) ? -1 : 0
+        }
+        let first = try #require(world.awaitLeader())
+        // The member that stops must not have led before, or it would remember the priorities.
+        let (second, successor) = first == 1 ? (2, 1) : (1, 2)
+        world[first].replica.transferLeadership(to: ClusterWorld.member(second), for: .nobody)
+        world.settle()
+        try #require(world.leader == second)
+        world[second].replica.take(.leave, now: Tick(milliseconds: world.now))
+        world.run(milliseconds: 200)
+        #expect(world.leader == successor)
+    }
+
     @Test("a requested transfer lasts for thirty units")
     func requested() throws {
         let world = try world()
