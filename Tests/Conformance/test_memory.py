@@ -270,6 +270,24 @@ def test_pipelined_keepalives_are_all_served(limited):
     assert ([call.error for call in calls], len(responses)) == ([None] * 10, 50_000)
 
 
+@pytest.mark.cluster
+def test_requests_that_overtake_a_slow_write_leave_no_memory_behind(shim):
+    with Cluster(3, flags=[f"--martlet-memory-limit={LIMIT}", *STEADY], shim=shim) as cluster:
+        follower = cluster.members[cluster.follower()]
+        body = framed(pb.LeaseKeepAliveRequest(ID=cluster.client(follower).grant(600).ID).SerializeToString()) * 1000
+        for member in cluster.members:
+            member.slow_disk(4000)
+        with Channel(follower.host, follower.port) as channel:
+            put = channel.start("/etcdserverpb.KV/Put", framed(pb.PutRequest(key=b"k").SerializeToString()))
+            while not put.is_done:
+                calls = [channel.start("/etcdserverpb.Lease/LeaseKeepAlive", body) for _ in range(10)]
+                channel.pump(lambda calls=calls: all(call.is_done for call in calls))
+                assert [call.error for call in calls] == [None] * 10
+        for member in cluster.members:
+            member.slow_disk(0)
+        assert put.error is None and anonymous_peak(follower) < LIMIT // 3
+
+
 def test_watch_requests_behind_a_streamed_revision_are_charged(limited):
     server, client = limited
     for number in range(400):

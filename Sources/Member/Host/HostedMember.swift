@@ -70,8 +70,8 @@ package final class HostedMember: @unchecked Sendable {
         if replica.resources.takeCheckpointRequest(), checkpoints.needsWakeup {
             host.resumeCheckpoints()
         }
-        requests.removeAll(keepingCapacity: true)
-        notifications.removeAll(keepingCapacity: true)
+        requests.removeAllForReuse()
+        notifications.removeAllForReuse()
         let end = host.now
         if replica.endTurn(now: end) { return host.wake(.afterReading) }
         // While the replica cannot accept more work, new requests need no turn; they accumulate in the inbox.

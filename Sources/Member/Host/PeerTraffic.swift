@@ -24,9 +24,9 @@ package struct PeerTraffic {
     }
 
     package mutating func removeAll() {
-        messages.removeAll(keepingCapacity: true)
-        requests.removeAll(keepingCapacity: true)
-        responses.removeAll(keepingCapacity: true)
+        messages.removeAllForReuse()
+        requests.removeAllForReuse()
+        responses.removeAllForReuse()
         isUnresponsive = false
     }
 }

@@ -2,7 +2,6 @@
 // Belongs here: sequence numbers, frames, flow control, responses and when to deliver them. Never here: sending.
 
 internal import Calls
-internal import DequeModule
 internal import Etcd
 internal import Raft
 
@@ -58,15 +57,13 @@ struct ForwardTable {
         var cost: Int { response.byteCount + request.cost }
     }
 
-    /// Indexed by sequence minus `first`; nil marks a request whose outcome is known.
-    private var sent = Deque<Sent?>()
-    private var first: UInt64
+    /// The requests whose outcome is unknown.
+    private var sent: SequenceTable<Sent>
     /// Responses whose log index this member has not applied yet.
     private var heldResponses: [HeldResponse] = []
     private var heldBytes = 0
     /// The flow-control window: the maximum bytes of requests that await a response.
     private var windowBytes = ReplicaLimits.forwardedUnacknowledgedBytesMax
-    private(set) var count = 0
     private var traceableCount = 0
     private var bypassCount = 0
     private var bypassCountsByConnection: [UInt64: Int] = [:]
@@ -97,8 +94,12 @@ struct ForwardTable {
 
     /// - Parameter seed: differs between starts, so that a response from before a restart matches no new request.
     init(seed: UInt64) {
-        first = StartNumber.first(seed: seed)
+        sent = SequenceTable(first: StartNumber.first(seed: seed))
     }
+
+    var count: Int { sent.count }
+
+    var allocatedBytes: Int { sent.allocatedBytes }
 
     mutating func pause(until end: Tick) { pausedUntil = end }
 
@@ -148,7 +149,7 @@ struct ForwardTable {
         if !frame.isEmpty {
             let timeout = ReplicaLimits.forwardedFrameTimeoutMilliseconds
             unacknowledgedFrames.removeAll { now.since($0.sent) >= timeout }
-            unacknowledgedFrames.append((first + UInt64(sent.count) - 1, now))
+            unacknowledgedFrames.append((sent.next - 1, now))
         }
         return (frame, expired)
     }
@@ -184,7 +185,7 @@ struct ForwardTable {
     mutating func setTarget(to leader: MemberID, windowBytes: Int) {
         self.windowBytes = windowBytes
         guard leader != target.leader else { return }
-        let requests = sent.compactMap { $0 }.filter { $0.leader == leader }
+        let requests = sent.values.filter { $0.leader == leader }
         target = (leader, requests.count, requests.reduce(0) { $0 + $1.windowBytes })
         unacknowledgedFrames = []
     }
@@ -192,13 +193,12 @@ struct ForwardTable {
     mutating func add(_ request: ReplicaRequest, leader: MemberID, bypassesWindow: Bool = false)
         -> ForwardedRequest
     {
-        let sequence = first + UInt64(sent.count)
+        let sequence = sent.next
         let isTraceable = supportsReceipts(leader)
         sent.append(
             Sent(
                 request: request, sequence: sequence, leader: leader, isTraceable: isTraceable,
                 bypassesWindow: bypassesWindow))
-        count += 1
         if bypassesWindow { countBypass(1, of: request) }
         if isTraceable { traceableCount += 1 }
         byteCount += request.cost
@@ -224,20 +224,11 @@ struct ForwardTable {
     /// Whether a member's release issues and uses receipts, which came with the check of terms.
     func supportsReceipts(_ member: MemberID) -> Bool { termCheckingMembers.contains(member) }
 
-    private func position(of sequence: UInt64) -> Int? {
-        sequence >= first && sequence - first < UInt64(sent.count) ? Int(sequence - first) : nil
-    }
-
     mutating func take(_ sequence: UInt64) -> ReplicaRequest? {
-        guard let position = position(of: sequence), let found = sent[position] else { return nil }
-        sent[position] = nil
+        guard let found = sent.remove(sequence) else { return nil }
         forget(found)
         if let frame = unacknowledgedFrames.firstIndex(where: { $0.last >= sequence }) {
             unacknowledgedFrames.remove(at: frame)
-        }
-        while let oldest = sent.first, oldest == nil {
-            sent.removeFirst()
-            first += 1
         }
         return found.request
     }
@@ -314,7 +305,7 @@ struct ForwardTable {
     /// Returns whether to send a fence now for lost requests of `term`; if so, no further fence is due before `end`.
     mutating func beginFence(in term: Term, now: Tick, until end: Tick) -> Bool {
         guard nextDeadline != nil, now >= nextFenceAt,
-            sent.contains(where: { $0?.awaitsFence(in: term) ?? false })
+            sent.values.contains(where: { $0.awaitsFence(in: term) })
         else { return false }
         nextFenceAt = end
         return true
@@ -366,33 +357,24 @@ struct ForwardTable {
         return failed
     }
 
-    private mutating func update(_ change: (inout Sent) -> Void) {
-        nextDeadline = nil
-        for position in sent.indices { update(at: position, change) }
-    }
-
-    private mutating func update(_ sequence: UInt64, _ change: (inout Sent) -> Void) {
-        if let position = position(of: sequence) { update(at: position, change) }
-    }
-
-    private mutating func update(at position: Int, _ change: (inout Sent) -> Void) {
-        guard var found = sent[position] else { return }
-        let wasTraceable = found.isTraceable
-        change(&found)
-        if wasTraceable, !found.isTraceable { traceableCount -= 1 }
-        if let deadline = found.deadline { nextDeadline = min(nextDeadline ?? deadline, deadline) }
-        sent[position] = found
+    /// Changes the request with this sequence, or every request if it is nil.
+    private mutating func update(_ sequence: UInt64? = nil, _ change: (inout Sent) -> Void) {
+        var (deadlines, untracedCount) = (EarliestDeadline(), 0)
+        if sequence != nil { deadlines.add(nextDeadline) }
+        sent.update(sequence) { found in
+            let wasTraceable = found.isTraceable
+            change(&found)
+            if wasTraceable, !found.isTraceable { untracedCount += 1 }
+            deadlines.add(found.deadline)
+        }
+        traceableCount -= untracedCount
+        nextDeadline = deadlines.tick
     }
 
     private mutating func takeSent(where isWanted: (Sent) -> Bool) -> [ReplicaRequest] {
-        var lost: [ReplicaRequest] = []
-        for position in sent.indices {
-            guard let found = sent[position], isWanted(found) else { continue }
-            lost.append(found.request)
-            sent[position] = nil
-            forget(found)
-        }
-        return lost
+        let taken = sent.removeAll(where: isWanted)
+        for found in taken { forget(found) }
+        return taken.map(\.request)
     }
 
     private mutating func countBypass(_ change: Int, of request: ReplicaRequest) {
@@ -402,7 +384,6 @@ struct ForwardTable {
     }
 
     private mutating func forget(_ found: Sent) {
-        count -= 1
         if found.bypassesWindow { countBypass(-1, of: found.request) }
         if found.isTraceable { traceableCount -= 1 }
         byteCount -= found.request.cost
@@ -433,17 +414,16 @@ struct ForwardTable {
         guard heldResponses.contains(where: isWanted) else { return [] }
         let taken = heldResponses.filter(isWanted)
         heldResponses.removeAll(where: isWanted)
+        heldResponses.releaseSpareCapacity()
         heldBytes -= taken.reduce(0) { $0 + $1.cost }
         return taken
     }
 
     /// Empties the table and returns the origins of all pending requests and held responses.
     mutating func removeAll() -> [RequestOrigin] {
-        let origins = sent.compactMap { $0?.request.origin } + heldResponses.map(\.request.origin)
-        first += UInt64(sent.count)
-        (sent, heldResponses, unacknowledgedFrames, count, byteCount, heldBytes) = (
-            [], [], [], 0, 0, 0
-        )
+        let origins = sent.values.map(\.request.origin) + heldResponses.map(\.request.origin)
+        sent = SequenceTable(first: sent.next)
+        (heldResponses, unacknowledgedFrames, byteCount, heldBytes) = ([], [], 0, 0)
         (target.count, target.byteCount, traceableCount, bypassCount) = (0, 0, 0, 0)
         bypassCountsByConnection = [:]
         return origins

@@ -56,7 +56,7 @@ package final class ReplicaInbox: @unchecked Sendable {
                 swap(&requests, &batch)
             } else {
                 requests.append(contentsOf: batch)
-                batch.removeAll(keepingCapacity: true)
+                batch.removeAllForReuse()
             }
             requestBytes += bytes
         }

@@ -195,7 +195,7 @@ struct RequestQueue {
 
     private mutating func compact() {
         if start == items.count {
-            items.removeAll(keepingCapacity: true)
+            items.removeAllForReuse()
             (start, retainedBytes) = (0, 0)
         } else if retainedBytes > Self.retainedBytesMax {
             items.removeFirst(start)

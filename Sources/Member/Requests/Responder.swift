@@ -30,7 +30,10 @@ final class Responder: ReplicaPart {
         checkResponse(dependingOn: index)
         switch origin {
         case .call(let ticket):
-            if !retryableCalls.isEmpty { retryableCalls[ticket] = nil }
+            if !retryableCalls.isEmpty {
+                retryableCalls[ticket] = nil
+                retryableCalls.releaseSpareCapacity()
+            }
             switch droppingIfOverBudget(outcome, on: Int(ticket.loop)) {
             case .message(let bytes): output.post(.response(ticket, bytes), to: Int(ticket.loop))
             case .failure(let status): output.post(.failure(ticket, status), to: Int(ticket.loop))

@@ -54,7 +54,7 @@ final class LoopMailbox: @unchecked Sendable {
         let wakes = !isScheduled
         isScheduled = true
         monitor.unlock()
-        batch.removeAll(keepingCapacity: true)
+        batch.removeAllForReuse()
         if wakes { loop.execute { self.drain() } }
     }
 

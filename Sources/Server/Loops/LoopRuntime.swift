@@ -119,7 +119,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
         inbox.add(&outgoing)
         guard !outgoing.isEmpty else { return }
         let tooMany = outgoing
-        outgoing.removeAll(keepingCapacity: true)
+        outgoing.removeAllForReuse()
         tooMany.forEach { refused?($0) }
     }
 }
