@@ -18,8 +18,10 @@ long file_read_cached(int descriptor, void *buffer, unsigned long bytes, long lo
 }
 
 int file_write_back(int descriptor, int waits) {
-  const unsigned wait = waits ? SYNC_FILE_RANGE_WAIT_AFTER : SYNC_FILE_RANGE_WAIT_BEFORE;
-  return sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WRITE | wait);
+  if (waits) return sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
+  // On Linux these two calls equal one with WAIT_BEFORE, which gVisor refuses with ENOSYS.
+  if (sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WAIT_AFTER) != 0) return -1;
+  return sync_file_range(descriptor, 0, 0, SYNC_FILE_RANGE_WRITE);
 }
 
 int file_exchange(const char *one, const char *other) {

@@ -2,6 +2,7 @@
    Belongs here: that alone. Never here: what a server should do about it (test_cluster_disks.py).
    SLOW_DISK names the file; it holds milliseconds, or -1 for an I/O error. Without the file the disk is as it is.
    With DENY_WRITE_BACK, sync_file_range fails with EPERM: for open files if it is "file", otherwise always.
+   With GVISOR, it refuses the flags that gVisor does not implement.
    With NO_FALLOCATE, a member fills its log segments in tmpfs as it does on a disk. */
 
 #include <errno.h>
@@ -10,6 +11,8 @@
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+enum { WAIT_BEFORE = 1, WAIT_AFTER = 4 };
 
 static int delay(void) {
     const char *path = getenv("SLOW_DISK");
@@ -43,5 +46,10 @@ int sync_file_range(int descriptor, off_t offset, off_t count, unsigned flags) {
         errno = EPERM;
         return -1;
     }
-    return descriptor >= 0 && delay() ? -1 : (int)syscall(SYS_sync_file_range, descriptor, offset, count, flags);
+    if (descriptor >= 0 && getenv("GVISOR") && (flags & WAIT_BEFORE) && !(flags & WAIT_AFTER)) {
+        errno = ENOSYS;
+        return -1;
+    }
+    const int waits = descriptor >= 0 && (flags & (WAIT_BEFORE | WAIT_AFTER));
+    return waits && delay() ? -1 : (int)syscall(SYS_sync_file_range, descriptor, offset, count, flags);
 }

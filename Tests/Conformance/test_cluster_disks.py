@@ -7,6 +7,7 @@ Never here: a full disk or damage of a node that is alone (test_faults.py), a lo
 
 from __future__ import annotations
 
+import os
 import random
 import re
 import signal
@@ -98,6 +99,18 @@ def test_a_failed_write_back_is_fatal_and_a_forbidden_one_is_not(shim):
         member.start()
         wait_until(lambda: len(list(member.data_dir.rglob("*.wal"))) > 1, "the spare segment is ready")
         cluster.wait_agreed()
+
+
+def test_a_long_checkpoint_beside_an_idle_log_works_under_gvisor(shim):
+    with Cluster(1, shim=shim, start=False) as cluster:
+        member = cluster.members[0]
+        member.environment["GVISOR"] = "1"
+        member.start()
+        client = cluster.client(member)
+        for number in range(14):  # Less than starts a checkpoint, so the stop writes it all.
+            client.put(b"%d" % number, os.urandom(1 << 20))
+        member.slow_disk(260)  # The log counts as idle after the first piece.
+        assert member.stop() == 0 and "sync_file_range" not in member.log()
 
 
 @pytest.mark.timed
