@@ -65,6 +65,13 @@ class WithoutCredit(Channel):
         return consumed
 
 
+class RequiringLeader(Channel):
+    """Sends the header of Go's `WithRequireLeader`."""
+
+    def open_stream(self, path, headers=()):
+        return super().open_stream(path, [*headers, ("hasleader", b"true")])
+
+
 def shortages(server, cause):
     return Scrape(server)[f'martlet_memory_shortages_total{{cause="{cause}"}}']
 
@@ -286,6 +293,17 @@ def test_requests_that_overtake_a_slow_write_leave_no_memory_behind(shim):
         for member in cluster.members:
             member.slow_disk(0)
         assert put.error is None and anonymous_peak(follower) < LIMIT // 3
+
+
+def test_finished_streams_that_require_a_leader_leave_no_memory_behind():
+    with Server(STEADY) as server, Client(server.endpoint) as client:
+        body = framed(pb.LeaseKeepAliveRequest(ID=client.grant(600).ID).SerializeToString())
+        with RequiringLeader(server.host, server.port) as channel:
+            for _ in range(200):
+                calls = [channel.start("/etcdserverpb.Lease/LeaseKeepAlive", body) for _ in range(200)]
+                channel.pump()
+                assert not any(call.error for call in calls)
+        assert anonymous_peak(server) < 15 << 20
 
 
 def test_watch_requests_behind_a_streamed_revision_are_charged(limited):

@@ -12,6 +12,8 @@ final class LeaderRequirement {
     private let replicaClient: ReplicaClient
     private let hub: WatchHub
     private var calls: [any ServiceCall] = []
+    /// The number of `calls` at which the closed ones are removed without waiting for the next check.
+    private var sweepCount = 0
     private var leaderlessSince: Tick?
     private var isCheckScheduled = false
 
@@ -36,10 +38,16 @@ final class LeaderRequirement {
 
     /// Registers a call that is to fail after three election timeouts without a leader (G9).
     func add(_ call: any ServiceCall) {
+        if calls.count >= sweepCount { removeClosed() }
         calls.append(call)
         guard !isCheckScheduled else { return }
         isCheckScheduled = true
         scheduleCheck()
+    }
+
+    private func removeClosed() {
+        calls.removeAll { !$0.isOpen }
+        sweepCount = 2 * calls.count
     }
 
     private func scheduleCheck() {
@@ -56,7 +64,7 @@ final class LeaderRequirement {
 
     /// Removes and returns all calls if there has been no leader for too long; otherwise returns none.
     private func takeCallsIfLeaderless() -> [any ServiceCall] {
-        calls.removeAll { !$0.isOpen }
+        removeClosed()
         guard context.status.leader == nil else {
             leaderlessSince = nil
             return []
