@@ -42,9 +42,10 @@ final class Forwarder: ReplicaPart {
     /// Forwards the queued requests to the leader, if one is known.
     func forward(_ backlog: inout RequestQueue) {
         table.takeExpired(now: now).forEach(responder.drop)
+        dropExpired(from: &backlog)
         guard !backlog.isEmpty, let leader = node.leader, leader != node.id,
             !table.isPaused(now: now), table.maySend(now: now)
-        else { return dropExpired(from: &backlog) }
+        else { return }
         table.setTarget(to: leader, windowBytes: resources.capacity.budget.forwardWindowBytes)
         let heard = SenderState(term: node.term, round: node.heardRound)
         let (frame, expired) = table.takeFrame(from: &backlog, heard: heard, now: now)
