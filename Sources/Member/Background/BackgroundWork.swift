@@ -151,6 +151,11 @@ struct BackgroundWork {
         keepAlivesAwaitingRevocation.append((id, response))
     }
 
+    /// The number of responses to keepalives that wait for a batch.
+    var dependentCount: Int {
+        renewalsAwaitingCheckpoint.count + keepAlivesAwaitingRevocation.count
+    }
+
     mutating func diskChanged(isFull: Bool) {
         diskAlarm = isFull
         // On a full disk, give the free pages that are normally kept for reuse back to the file system.

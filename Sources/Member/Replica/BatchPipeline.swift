@@ -59,6 +59,8 @@ struct ProposedBatch {
     var pageBytes = 0
     fileprivate(set) var callCount = 0
     fileprivate(set) var responseBytes = 0
+    /// The number of responses that were attached later, because they depend on the batch.
+    fileprivate(set) var dependentCount = 0
 }
 
 /// The batches whose outcome is not yet known.
@@ -93,6 +95,7 @@ struct BatchPipeline {
     }
     var byteCount: Int { batches.reduce(0) { $0 + $1.byteCount } }
     var responseBytes: Int { batches.reduce(0) { $0 + $1.responseBytes } }
+    var dependentCount: Int { batches.reduce(0) { $0 + $1.dependentCount } }
 
     /// The number of requests from this member's own clients.
     var callCount: Int { batches.reduce(0) { $0 + $1.callCount } }
@@ -171,6 +174,7 @@ struct BatchPipeline {
     mutating func hold(_ responses: [ProposedBatch.Response], until index: LogIndex) -> Bool {
         guard let position = batches.firstIndex(where: { $0.index >= index }) else { return false }
         batches[position].responses += responses
+        batches[position].dependentCount += responses.count
         batches[position].responseBytes += responses.reduce(0) { $0 + $1.byteCount }
         return true
     }

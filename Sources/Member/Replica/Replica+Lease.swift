@@ -122,8 +122,8 @@ extension Replica {
         // A lease checkpoint has persisted a shorter remaining time, which the next leader would use. So persist the
         // full TTL again before promising it to the client (L11).
         guard lease.persistedTimeToLive >= lease.timeToLive else {
-            background.checkpointSoon(
-                id, respondingWith: ProposedBatch.Response(to: origin, renewing: id))
+            let response = ProposedBatch.Response(to: origin, renewing: id)
+            if admitDependent(response) { background.checkpointSoon(id, respondingWith: response) }
             return nil
         }
         return lease
@@ -133,10 +133,8 @@ extension Replica {
     private func respondLeaseExpired(_ id: Int64, to origin: RequestOrigin) {
         let ended = ProposedBatch.Response(
             to: origin, .message(keepAliveResponse(id, ttl: 0, to: origin)))
-        if tip?.executor.leases[id] != nil {
-            return background.expireNow(id, respondingWith: ended)
-        }
-        respond([ended])
+        guard tip?.executor.leases[id] != nil else { return respond([ended]) }
+        if admitDependent(ended) { background.expireNow(id, respondingWith: ended) }
     }
 
     private func keepAliveResponse(
@@ -186,6 +184,7 @@ extension Replica {
         isConfirmed: Bool = false
     ) {
         let entry = entry ?? pipeline.indexes?.upperBound ?? .zero
+        let responses = entry > status.applied ? responses.filter(admitDependent) : responses
         guard status.leadsAsSoleVoter || isConfirmed else {
             for respond in responses {
                 status.countRead()
@@ -195,5 +194,17 @@ extension Replica {
         }
         if entry > status.applied, pipeline.hold(responses, until: entry) { return }
         for respond in responses { post(respond, dependingOn: entry) }
+    }
+
+    /// Returns whether one more response may wait for a commit, and otherwise fails its request.
+    ///
+    /// No queue limits these responses, and they outlive their calls: while commits stall, retries would pile up.
+    private func admitDependent(_ response: ProposedBatch.Response) -> Bool {
+        let count = reads.dependentCount + pipeline.dependentCount + background.dependentCount
+        guard count >= settings.memory.dependentResponsesMax, !response.mayHaveChangedState else {
+            return true
+        }
+        responder.fail(response.origin, .tooManyRequests)
+        return false
     }
 }

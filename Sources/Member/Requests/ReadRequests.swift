@@ -67,6 +67,9 @@ struct ReadRequests {
     /// The number of waiters that are not in a round yet.
     var waitingCount: Int { waiting.count }
 
+    /// The number of responses, and of rounds of reads, that wait for an entry to be applied.
+    var dependentCount: Int { indexed.count }
+
     /// Bytes of the waiting responses; linear in the number of waiters.
     var responseBytes: Int {
         let groups = [waiting] + rounds.map(\.waiters) + indexed.map(\.waiters)
@@ -167,6 +170,7 @@ struct ReadRequests {
         var ready: [ReadWaiter] = []
         for read in indexed where read.index <= applied { ready += read.waiters }
         indexed.removeAll { $0.index <= applied }
+        indexed.releaseSpareCapacity()
         return ready
     }
 

@@ -47,6 +47,31 @@ import Testing
         #expect(servedCount(tickets, on: rig) == 30)
     }
 
+    @Test(
+        "while commits stall, lease queries are bounded and live leases are renewed",
+        arguments: [1, 3], [true, false])
+    func stalledCommits(size: Int, isKeepAlive: Bool) throws {
+        let cluster = try ClusterWorld(size) { $0.constrain(to: Self.budget) }
+        let leader = try #require(cluster.awaitLeader())
+        let rig = cluster[leader]
+        _ = cluster.ask(leader, .leaseGrant(LeaseGrantRequest(ttl: 600, id: 7)))
+        for place in 0..<size { cluster.writeMilliseconds[place] = 600 }
+        _ = rig.send(.put("k", "v"))
+        cluster.settle()
+        let query: ReplicaRequest.Body =
+            isKeepAlive
+            ? .leaseKeepAlive(LeaseKeepAliveRequest(id: 8)) : .leaseTimeToLive(.with { $0.id = 7 })
+        let admitted = (0..<Self.budget.dependentResponsesMax).map { _ in rig.send(query) }
+        cluster.run(milliseconds: 200)
+        let excess = rig.send(query)
+        let renewal = rig.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 7)))
+        cluster.run(milliseconds: 200)
+        #expect(servedCount(admitted, on: rig) == 0 && servedCount([renewal], on: rig) == 1)
+        #expect(rig.output.outcome(of: excess) == .failure(EtcdError.tooManyRequests.status))
+        cluster.run(milliseconds: 2000)
+        #expect(servedCount(admitted, on: rig) == admitted.count)
+    }
+
     @Test("queued lease lists go to the next leader")
     func leaderChange() throws {
         let (cluster, leader) = try cluster()
