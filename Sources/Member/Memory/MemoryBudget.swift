@@ -123,7 +123,7 @@ package struct MemoryBudget: Equatable, Sendable {
     var heldResponseBytes: Int { messageBytes }
 
     /// The maximum number of responses that wait for the commit of other requests; each takes less than 1 KiB.
-    var dependentResponsesMax: Int { max(1024, share(16 << 10)) }
+    var dependentResponsesMax: Int { max(1024, share(16 << 10, atMost: 32_768)) }
 
     /// The limit on applied entries kept in memory for slightly lagging members; older entries are read from the log.
     var retainedEntryBytes: Int { share(128, atMost: 8 << 20) }

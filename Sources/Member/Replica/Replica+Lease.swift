@@ -184,7 +184,9 @@ extension Replica {
         isConfirmed: Bool = false
     ) {
         let entry = entry ?? pipeline.indexes?.upperBound ?? .zero
-        let responses = entry > status.applied ? responses.filter(admitDependent) : responses
+        // A new leader cannot confirm its leadership before its first commit.
+        let awaitsCommit = entry > status.applied || !hasCommittedInTerm
+        let responses = awaitsCommit ? responses.filter(admitDependent) : responses
         guard status.leadsAsSoleVoter || isConfirmed else {
             for respond in responses {
                 status.countRead()
@@ -200,10 +202,12 @@ extension Replica {
     ///
     /// No queue limits these responses, and they outlive their calls: while commits stall, retries would pile up.
     private func admitDependent(_ response: ProposedBatch.Response) -> Bool {
-        let count = reads.dependentCount + pipeline.dependentCount + background.dependentCount
-        guard count >= settings.memory.dependentResponsesMax, !response.mayHaveChangedState else {
-            return true
-        }
+        var count = reads.dependentCount + pipeline.dependentCount + background.dependentCount
+        if !hasCommittedInTerm { count += reads.unconfirmedCount }
+        // Renewals have a reserve, so that queries cannot cost a client its lease.
+        let factor = if case .renewed = response.content { 2 } else { 1 }
+        guard count >= factor * settings.memory.dependentResponsesMax, !response.mayHaveChangedState
+        else { return true }
         responder.fail(response.origin, .tooManyRequests)
         return false
     }

@@ -70,6 +70,9 @@ struct ReadRequests {
     /// The number of responses, and of rounds of reads, that wait for an entry to be applied.
     var dependentCount: Int { indexed.count }
 
+    /// The number of waiters that have no read index yet.
+    var unconfirmedCount: Int { rounds.reduce(waiting.count) { $0 + $1.waiters.count } }
+
     /// Bytes of the waiting responses; linear in the number of waiters.
     var responseBytes: Int {
         let groups = [waiting] + rounds.map(\.waiters) + indexed.map(\.waiters)

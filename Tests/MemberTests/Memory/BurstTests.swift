@@ -72,6 +72,39 @@ import Testing
         #expect(servedCount(admitted, on: rig) == admitted.count)
     }
 
+    @Test("before a leader's first commit, lease queries are bounded and renewals have a reserve")
+    func stalledFirstCommit() throws {
+        let (cluster, leader) = try cluster()
+        let successor = (leader + 1) % 3
+        let rig = cluster[successor]
+        for place in 0..<3 { cluster.writeMilliseconds[place] = 200 }
+        cluster[leader].replica.transferLeadership(to: ClusterWorld.member(successor), for: .nobody)
+        for _ in 0..<80 where cluster.leader != successor { cluster.run(milliseconds: 25) }
+        try #require(rig.replica.tip != nil && !rig.replica.hasCommittedInTerm)
+        let countMax = Self.budget.dependentResponsesMax
+        let queries = (0...countMax).map { _ in rig.send(.leaseTimeToLive(.with { $0.id = 7 })) }
+        let renewals = (0...countMax).map { _ in
+            rig.send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 7)))
+        }
+        cluster.run(milliseconds: 2000)
+        #expect(servedCount(queries, on: rig) == countMax)
+        #expect(servedCount(renewals, on: rig) == countMax)
+    }
+
+    @Test("a follower drops expired requests although its window is full")
+    func expiredBehindWindow() throws {
+        let (cluster, leader) = try cluster()
+        let rig = cluster[(leader + 1) % 3]
+        for place in 0..<3 { cluster.writeMilliseconds[place] = 600 }
+        var request = ReplicaRequest(origin: .nobody, body: .put("k", "v"), byteCount: 20_000)
+        request.expires = Tick(milliseconds: cluster.now + 200)
+        for _ in 0..<10 { rig.take(request) }
+        cluster.run(milliseconds: 100)
+        try #require(!rig.replica.backlog.isEmpty)
+        cluster.run(milliseconds: 200)
+        #expect(rig.replica.backlog.isEmpty)
+    }
+
     @Test("queued lease lists go to the next leader")
     func leaderChange() throws {
         let (cluster, leader) = try cluster()
