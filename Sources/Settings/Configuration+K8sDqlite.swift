@@ -59,6 +59,15 @@ extension Configuration {
         own.warnings += folder.warnings
         try configuration.apply(FlagTable.all, &others)
         try configuration.applyStorageFolder(others)
+        if others.setting("martlet-failure-domain") == nil {
+            do throws(ConfigurationError) {
+                configuration.failureDomain = try StorageFolder.failureDomain(
+                    in: directory, read: readFile)
+            } catch {
+                // Earlier releases start whatever the file holds.
+                own.warnings.append("no effect: \(error)")
+            }
+        }
         try configuration.complete(with: &others, opensPorts: true)
         configuration.listensToPeersByDefault = false
         if !configuration.k8sDqlite.isSecure {

@@ -26,6 +26,8 @@ package struct Configuration: Sendable, Equatable {
     package var advertiseClientURLs: [EndpointURL] = []
     /// Whether other processes may listen on the same ports.
     package var socketReusePort = false
+    /// Whether a member without a leader turns clients away instead of serving serializable reads.
+    package var closesWhenIsolated = false
 
     // Bootstrap and membership.
     package var initialAdvertisePeerURLs: [EndpointURL] = []
@@ -44,6 +46,12 @@ package struct Configuration: Sendable, Equatable {
     package var maxLearners = 1
     /// Whether the leader promotes every learner once it has caught up.
     package var autoPromote = false
+    /// With automatic membership, how long a voter is unfit before a spare takes its vote; 0 for never.
+    package var voterReplacementMilliseconds: UInt64 = 0
+    /// Whether this member stays or becomes a learner under automatic membership.
+    package var neverVotes = false
+    /// The name of the rack or zone whose members may fail together; empty for none.
+    package var failureDomain = ""
 
     // Raft.
     package var heartbeatIntervalMilliseconds = 0

@@ -7,6 +7,7 @@
 //   info.yaml      ID, Address, Role of this node
 //   cluster.yaml   ID, Address, Role of every node
 //   tuning.yaml    settings for dqlite's log
+//   failure-domain an unsigned number
 
 internal import Etcd
 
@@ -98,6 +99,26 @@ package struct StorageFolder: Equatable, Sendable {
         let list = try read("\(directory)/cluster.yaml") ?? ""
         nodes = Self.nodes(list)
         hasUnquotedAddresses = isRepaired || Self.quotingAddresses(list) != list
+    }
+
+    /// The number in the file failure-domain, in decimal; empty if the file is missing or empty.
+    static func failureDomain(
+        in directory: String, read: (String) throws(ConfigurationError) -> String?
+    ) throws(ConfigurationError) -> String {
+        let path = "\(directory)/failure-domain"
+        let text = try read(path) ?? ""
+        let root: YAML?
+        do throws(YAML.Problem) {
+            root = try YAML.first(of: text)
+        } catch {
+            throw .file(path: path, problem: "\(error)")
+        }
+        guard let root else { return "" }
+        guard let number = GoInteger.parse(root.text ?? "", as: UInt64.self) else {
+            throw .file(
+                path: path, problem: "expected a number; use --martlet-failure-domain for a name")
+        }
+        return "\(number)"
     }
 
     /// Refuses unknown keys: if a misspelled Cluster were ignored, the node would bootstrap a second cluster.

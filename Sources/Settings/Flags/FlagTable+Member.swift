@@ -68,6 +68,13 @@ extension FlagTable {
             prevents an election.
             """),
         Flag(
+            "martlet-close-when-isolated", default: "false", .member,
+            .boolean(\.closesWhenIsolated),
+            """
+            Without a leader, turn clients away instead of serving serializable reads. Recommended if all clients \
+            have several endpoints.
+            """),
+        Flag(
             "martlet-quorum-first", default: "true", .member, .boolean(\.isQuorumFirst),
             """
             Send isolated requests to the fastest quorum first, which saves CPU time and fsyncs. The other members \
@@ -188,6 +195,34 @@ extension FlagTable {
         Flag(
             "martlet-auto-promote", default: "false", .cluster, .boolean(\.autoPromote),
             "Automatically promote each learner to voter once it has caught up."),
+        Flag(
+            "martlet-voter-replacement-timeout", default: "1m", .cluster,
+            .custom(FlagValue.durationPlaceholder) { text, configuration throws(ValueError) in
+                guard let timeout = GoDuration.parse(text),
+                    timeout == .zero || timeout >= .seconds(1)
+                else { throw ValueError(expected: "0, or a duration of at least 1s") }
+                configuration.voterReplacementMilliseconds = UInt64(timeout.millisecondsClamped)
+            },
+            "With automatic membership, how long a voter is unfit before a spare takes its vote. 0 disables this."
+        ),
+        Flag(
+            "martlet-never-vote", default: "false", .cluster, .boolean(\.neverVotes),
+            "With automatic membership, this member stays or becomes a learner."),
+        Flag(
+            "martlet-failure-domain", default: "", .cluster,
+            .custom("name") { text, configuration throws(ValueError) in
+                guard text.utf8.count <= 63,
+                    text.allSatisfy({
+                        $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0))
+                    })
+                else {
+                    throw ValueError(
+                        expected: "at most 63 letters, digits, dots, underscores and hyphens")
+                }
+                configuration.failureDomain = text
+            },
+            "Rack or zone of this member. Automatic membership spreads the voters over failure domains."
+        ),
         Flag(
             "snapshot-catchup-entries", default: "5000", .cluster,
             .withoutEffect("log retention is measured in bytes; use --martlet-log-retention-bytes"),
