@@ -146,7 +146,9 @@ struct CommandFlags {
 
     /// The positional arguments, without the stray "ago" of an unquoted `--to 10m ago`.
     var operands: [String] {
-        let hasAge = ["to", "from", "since"].contains { texts[$0].flatMap(GoDuration.parse) != nil }
+        let hasAge = ["to", "from", "since"].contains {
+            GoDuration.parse(texts[$0] ?? "", allowsDays: true) != nil
+        }
         return hasAge ? files.filter { $0 != "ago" } : files
     }
 
@@ -183,7 +185,7 @@ struct CommandFlags {
     }
 
     func duration(_ name: String) throws(CommandError) -> Duration {
-        guard let value = GoDuration.parse(text(name)) else {
+        guard let value = GoDuration.parse(text(name), allowsDays: true) else {
             throw .usage(
                 "--\(name): \"\(text(name))\" is not valid: expected a duration such as 30s or 5m")
         }
@@ -195,10 +197,13 @@ struct CommandFlags {
         MonotonicClock.nanoseconds + UInt64(max(0, try duration(name).milliseconds)) * 1_000_000
     }
 
-    func integer(_ name: String, in bounds: ClosedRange<Int64>) throws(CommandError)
+    /// - Parameter unit: what the flag counts, if that is time; it then also takes a duration such as 5s.
+    func integer(_ name: String, in bounds: ClosedRange<Int64>, of unit: Duration? = nil)
+        throws(CommandError)
         -> Int64
     {
-        guard let value = Int64(text(name)), bounds.contains(value) else {
+        let count = unit.flatMap { GoDuration.count(of: $0, in: text(name)) }
+        guard let value = count ?? Int64(text(name)), bounds.contains(value) else {
             throw .usage(
                 "--\(name): \"\(text(name))\" is not valid: expected a whole number from "
                     + "\(bounds.lowerBound) to \(bounds.upperBound)")

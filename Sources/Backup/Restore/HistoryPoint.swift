@@ -58,7 +58,7 @@ package struct HistoryPoint: Equatable, Sendable {
         ]
         let unit = units.first { $0.names.contains { word == $0 || word == $0 + "s" } }
         if let unit, let count = Int32(digits) { return Int64(count) * unit.seconds }
-        return span == "0" ? nil : GoDuration.parse(span)?.components.seconds
+        return span == "0" ? nil : GoDuration.parse(span, allowsDays: true)?.components.seconds
     }
 
     /// Describes the resolved revision and how the time was interpreted, including its zone.

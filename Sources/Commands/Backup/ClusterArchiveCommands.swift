@@ -70,7 +70,7 @@ struct ClusterArchiveCommands {
         return Command(words: ["backup", String(usage.prefix { $0 != " " })], spec: form) {
             (flags) throws(CommandError) in
             let text = wait == nil ? "0s" : flags.text("wait")
-            guard let span = GoDuration.parse(text), span >= .zero else {
+            guard let span = GoDuration.parse(text, allowsDays: true), span >= .zero else {
                 throw .usage("--wait: \"\(text)\" is not valid: expected a duration such as 90s")
             }
             try run(

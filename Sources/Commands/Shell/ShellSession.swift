@@ -55,7 +55,7 @@ final class ShellSession {
         }
         self.format = format
         isLocal = try flags.boolean("local")
-        timeout = Int(try flags.integer("timeout", in: 1...60_000))
+        timeout = Int(try flags.integer("timeout", in: 1...60_000, of: .milliseconds(1)))
         connection = MemberConnection(
             try EndpointFlags(flags, nodes: Self.nodes(flags)), timeout: timeout)
     }

@@ -145,6 +145,28 @@ package struct FlagValue: Sendable {
         }
     }
 
+    /// A duration of at least a second, for Martlet's own flags, which also take days.
+    static func period(_ field: Field<Duration>) -> FlagValue {
+        custom(durationPlaceholder) { text, configuration throws(ValueError) in
+            guard let period = GoDuration.parse(text, allowsDays: true), period >= .seconds(1)
+            else {
+                throw ValueError(expected: "a duration of at least 1s, such as 1h30m or 7d")
+            }
+            configuration[keyPath: field] = period
+        }
+    }
+
+    /// A number of bytes with an optional unit, for Martlet's own flags.
+    static func size(_ store: @escaping @Sendable (inout Configuration, Int64) -> Void) -> FlagValue
+    {
+        custom("bytes") { text, configuration throws(ValueError) in
+            guard let bytes = ByteSize.parse(text) else {
+                throw ValueError(expected: "a number of bytes, or a size such as 512Mi or 2GB")
+            }
+            store(&configuration, bytes)
+        }
+    }
+
     /// One of a fixed set of words; as in etcd, an unknown word selects `fallback`.
     static func choice<Choice: CaseIterable & RawRepresentable<String> & Sendable>(
         _ field: Field<Choice>, else fallback: Choice

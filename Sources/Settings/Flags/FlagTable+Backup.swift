@@ -10,7 +10,7 @@ extension FlagTable {
             "Directory for scheduled full backups. If empty, scheduled backups are disabled."),
         Flag(
             "martlet-backup-interval", default: "1h", .backup,
-            .duration(\.backup.interval, atLeast: .seconds(1)),
+            .period(\.backup.interval),
             "Interval between scheduled backups."),
         Flag(
             "martlet-backup-keep", default: "24", .backup,
@@ -22,10 +22,7 @@ extension FlagTable {
         ),
         Flag(
             "martlet-backup-bytes-per-second", default: "67108864", .backup,
-            .custom("number") { text, configuration throws(ValueError) in
-                let rate = try FlagValue.requireInteger(text, in: 0...Int64.max)
-                configuration.backup.bytesPerSecond = rate == 0 ? nil : rate
-            },
+            .size { $0.backup.bytesPerSecond = $1 == 0 ? nil : $1 },
             "Rate limit for writing and uploading a backup, in bytes per second. 0 means no limit."),
         Flag(
             "martlet-backup-s3", default: "", .backup,
@@ -58,12 +55,12 @@ extension FlagTable {
             """),
         Flag(
             "martlet-backup-rpo", default: "10s", .backup,
-            .duration(\.backup.rpo, atLeast: .seconds(1)),
+            .period(\.backup.rpo),
             "Recovery point objective of the continuous backup: a change is archived within this time."
         ),
         Flag(
             "martlet-backup-retention", default: "168h", .backup,
-            .duration(\.backup.retention, atLeast: .seconds(1)),
+            .period(\.backup.retention),
             "How far back the continuous backup can be restored, at least."),
     ]
 }

@@ -50,7 +50,13 @@ extension FlagTable {
             """),
         Flag(
             "martlet-failover-timeout", default: "0", .member,
-            .integer(\.failoverTimeoutMilliseconds, in: 0...Int(Int32.max)),
+            .custom("number") { text, configuration throws(ValueError) in
+                guard let count = GoDuration.count(of: .milliseconds(1), in: text), count >= 0
+                else {
+                    throw ValueError(expected: "whole milliseconds, such as 500 or 500ms")
+                }
+                configuration.failoverTimeoutMilliseconds = Int(count)
+            },
             """
             Milliseconds of missed heartbeats after which fast failover replaces the leader, even if \
             --election-timeout is set. 0 means 2.5 heartbeat intervals, and at least 250.
@@ -90,12 +96,12 @@ extension FlagTable {
         ),
         Flag(
             "martlet-log-retention-bytes", default: "268435456", .member,
-            .integer(\.logRetentionBytes, in: 0...Int64.max),
+            .size { $0.logRetentionBytes = $1 },
             "Bytes of Raft log to retain for lagging members. A member that lags further receives a snapshot."
         ),
         Flag(
             "martlet-memory-limit", default: "0", .member,
-            .integer(\.memoryLimitBytes, in: 0...Int64.max),
+            .size { $0.memoryLimitBytes = $1 },
             """
             Memory in bytes that the member stays within, at least 64 MiB. The cgroup's limit applies if it is lower, \
             or if this is 0. Without either, the limit is half of the machine's memory.
@@ -108,10 +114,7 @@ extension FlagTable {
             """),
         Flag(
             "martlet-snapshot-bytes-per-second", default: "0", .member,
-            .custom("number") { text, configuration throws(ValueError) in
-                let rate = try FlagValue.requireInteger(text, in: 0...Int64.max)
-                configuration.snapshotBytesPerSecond = rate == 0 ? nil : rate
-            },
+            .size { $0.snapshotBytesPerSecond = $1 == 0 ? nil : $1 },
             "Rate limit for sending a snapshot to a member, in bytes per second. 0 means no limit."),
         Flag(
             "martlet-snapshot-format", default: "etcd", .member, .choice(\.snapshotFormat),
@@ -198,7 +201,7 @@ extension FlagTable {
         Flag(
             "martlet-voter-replacement-timeout", default: "1m", .cluster,
             .custom(FlagValue.durationPlaceholder) { text, configuration throws(ValueError) in
-                guard let timeout = GoDuration.parse(text),
+                guard let timeout = GoDuration.parse(text, allowsDays: true),
                     timeout == .zero || timeout >= .seconds(1)
                 else { throw ValueError(expected: "0, or a duration of at least 1s") }
                 configuration.voterReplacementMilliseconds = UInt64(timeout.millisecondsClamped)

@@ -212,10 +212,8 @@ extension FlagTable {
             """),
         Flag(
             "martlet-audit-log-max-bytes", default: "104857600", .logging,
-            .custom("bytes") { text, configuration throws(ValueError) in
-                let bytes = try FlagValue.requireInteger(text, in: 0...Int.max)
-                configuration.auditRotation.bytesMax = bytes == 0 ? nil : bytes
-            }, "Size in bytes at which the audit log file is rotated. 0 disables rotation."),
+            .size { $0.auditRotation.bytesMax = $1 == 0 ? nil : Int($1) },
+            "Size in bytes at which the audit log file is rotated. 0 disables rotation."),
         Flag(
             "martlet-audit-log-backups", default: "5", .logging,
             .integer(\.auditRotation.backups, in: 0...1000),

@@ -86,7 +86,7 @@ extension FlagTable {
             "Password of that user. Prefer the environment variable."),
         Flag(
             "martlet-standby-compare-interval", default: "5m", .standby,
-            .duration(\.standby.compareInterval, atLeast: .seconds(1)),
+            .period(\.standby.compareInterval),
             "Interval between comparisons with the source; at least 10 times as long as a comparison takes."
         ),
     ]

@@ -5,13 +5,15 @@
 package enum GoDuration {
     private static let nanosecondsPerUnit: [(name: String, nanoseconds: Double)] = [
         ("ns", 1), ("us", 1e3), ("µs", 1e3), ("μs", 1e3), ("ms", 1e6),
-        ("s", 1e9), ("m", 60e9), ("h", 3600e9),
+        ("s", 1e9), ("m", 60e9), ("h", 3600e9), ("d", 86_400e9),
     ]
 
     /// Parses a non-negative duration; nil if the text is invalid or exceeds Int64 nanoseconds (292 years).
-    package static func parse(_ text: String) -> Duration? {
+    ///
+    /// - Parameter allowsDays: whether "d" means 24 hours, as in Martlet's own flags; Go has no such unit.
+    package static func parse(_ text: String, allowsDays: Bool = false) -> Duration? {
         guard text != "0" else { return .zero }
-        guard !text.isEmpty else { return nil }
+        guard !text.isEmpty, allowsDays || !text.contains("d") else { return nil }
         var rest = Substring(text)
         var total = 0.0
         while !rest.isEmpty {
@@ -27,6 +29,15 @@ package enum GoDuration {
         }
         guard let nanoseconds = Int64(exactly: total.rounded()) else { return nil }
         return .nanoseconds(nanoseconds)
+    }
+
+    /// Parses the value of a flag that counts `unit`: a plain number, or a duration that is a whole multiple of it.
+    package static func count(of unit: Duration, in text: String) -> Int64? {
+        if let count = GoInteger.parse(text, as: Int64.self) { return count }
+        guard let nanoseconds = parse(text, allowsDays: true)?.nanosecondsClamped,
+            nanoseconds.isMultiple(of: unit.nanosecondsClamped)
+        else { return nil }
+        return nanoseconds / unit.nanosecondsClamped
     }
 
     /// "5", "1.5", ".5" and "5." are numbers, "." and "1.2.3" are not.
