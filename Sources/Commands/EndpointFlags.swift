@@ -1,6 +1,6 @@
 // EndpointFlags.swift: the endpoints, credentials and TLS settings of client commands.
 // Belongs here: etcdctl's flags and variables, those of the dqlite shell, and the defaults from the local member. Never
-// here: calls (MemberConnection.swift), request contents.
+// here: calls (ClusterClient.swift), request contents.
 // Source: etcdctl/README.md of etcd.
 
 internal import Calls
@@ -218,26 +218,6 @@ struct EndpointFlags {
         }
     }
 
-    /// Connects to the first member that can be reached, and logs in unless there is a token already.
-    func connect(token: String = "") throws(CommandError) -> (GRPCClient, token: String) {
-        var reasons: [String] = []
-        for url in urls {
-            let client: GRPCClient
-            do throws(ClientError) {
-                client = try GRPCClient(to: target(url))
-            } catch {
-                if !reasons.contains("\(error)") { reasons.append("\(error)") }
-                continue
-            }
-            guard token.isEmpty else { return (client, token) }
-            return (
-                client,
-                try Self.withClientErrors { () throws(ClientError) in try logIn(client, at: url) }
-            )
-        }
-        throw .refused(reasons.joined(separator: "; "))
-    }
-
     /// Runs `body`, and converts a `ClientError` to a `CommandError` for the user.
     static func withClientErrors<Result>(
         _ body: () throws(ClientError) -> Result
@@ -245,14 +225,18 @@ struct EndpointFlags {
         do throws(ClientError) {
             return try body()
         } catch {
-            let anonymous = [EtcdError.userNameEmpty, .userNotFound].map {
-                ClientError.refused($0.status)
-            }
-            let hint =
-                anonymous.contains(error) && !ShellCommand.isDqlite
-                ? ". Authentication is on: pass --user, or the certificate of a user" : ""
-            // A member's error may quote stored bytes, and older releases do not escape them.
-            throw .refused(RowText.line("\(error)\(hint)"))
+            throw commandError(error)
         }
+    }
+
+    static func commandError(_ error: ClientError) -> CommandError {
+        let anonymous = [EtcdError.userNameEmpty, .userNotFound].map {
+            ClientError.refused($0.status)
+        }
+        let hint =
+            anonymous.contains(error) && !ShellCommand.isDqlite
+            ? ". Authentication is on: pass --user, or the certificate of a user" : ""
+        // A member's error may quote stored bytes, and older releases do not escape them.
+        return .refused(RowText.line("\(error)\(hint)"))
     }
 }

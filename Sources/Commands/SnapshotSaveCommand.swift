@@ -5,7 +5,6 @@
 internal import Etcd
 internal import Offline
 internal import Storage
-internal import Transport
 
 /// `martlet snapshot save FILE`.
 enum SnapshotSaveCommand {
@@ -17,9 +16,9 @@ enum SnapshotSaveCommand {
             summary: """
                 Saves a running member's database as an SQLite file, for "martlet snapshot restore" and sqlite3.
                 Use "etcdctl snapshot save" for a file in etcd's format. The snapshot contains every write that
-                was acknowledged before the command started, but a member without a leader saves its local
-                state, which may be older. Flags default to etcdctl's environment variables, such as
-                ETCDCTL_ENDPOINTS.
+                was acknowledged before the command started, unless no endpoint serves: it then has one
+                member's local state, which may be older. Flags default to etcdctl's environment variables,
+                such as ETCDCTL_ENDPOINTS.
                 """,
             fileCount: 1,
             flags: EndpointFlags.all),
@@ -38,37 +37,40 @@ enum SnapshotSaveCommand {
     /// Fetches the store into a file; returns its length without the checksum.
     static func save(_ path: String, from endpoints: EndpointFlags) throws(CommandError) -> UInt64 {
         let output = try OutputFile(path, disk: PosixDisk())
-        let (client, token) = try endpoints.connect()
-        let request = SnapshotRequest.with { $0.wantsSQLite = true }
-        try EndpointFlags.withClientErrors { () throws(ClientError) in
-            try client.begin(Method.snapshot.path, request.encoded(), token: token)
-        }
-        let size = try MemberConnection.cancelingOnInterrupt(client) { () throws(CommandError) in
-            try receive(from: client, into: output)
-        }
+        let client = ClusterClient(endpoints, awaitsRecovery: false)
+        let size = try receive(from: client, into: output)
         try output.finish(byteCount: size)
+        if let obstacle = client.obstacle
+            ?? (isLeaderless(client) ? "a member without a leader" : nil)
+        {
+            Console.warn(
+                RowText.line("martlet: the saved state may be old, because it is from \(obstacle)"))
+        }
         return size
+    }
+
+    /// A member passes health checks for an election timeout after losing its leader, but already sends local state.
+    private static func isLeaderless(_ client: ClusterClient) -> Bool {
+        do throws(CommandError) {
+            return (try client.call(.status, StatusRequest.empty) as DecodedStatusResponse).leader
+                == 0
+        } catch {
+            return false
+        }
     }
 
     /// Writes the received parts and verifies the checksum; returns the length without the checksum.
     private static func receive(
-        from client: GRPCClient, into output: OutputFile
+        from client: ClusterClient, into output: OutputFile
     ) throws(CommandError) -> UInt64 {
         let digest = SHA256()
         var size: UInt64 = 0
         var progress: Progress?
         // The last part is the checksum, so each part is written only after the next one arrives.
         var last: [UInt8] = []
-        while let message = try EndpointFlags.withClientErrors({ () throws(ClientError) in
-            try client.next()
-        }
-        ) {
-            let part: SnapshotPart
-            do throws(WireError) {
-                part = try SnapshotPart(decoding: message)
-            } catch {
-                throw .refused("cannot decode the server's response: \(error)")
-            }
+        let request = SnapshotRequest.with { $0.wantsSQLite = true }
+        try client.stream(.snapshot, request, hasTimeout: false) {
+            (part: SnapshotPart) throws(CommandError) in
             if !last.isEmpty {
                 try output.write(last, at: size)
             }

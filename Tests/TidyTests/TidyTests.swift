@@ -19,6 +19,7 @@ import Testing
         "Simulation/Node/MemberProcess.swift",
         "Simulation/Run/System.swift",
         "Sources/Calls/CallMetadata.swift",
+        "Sources/Commands/Client/MemberSearch.swift",
         "Sources/Etcd/ServerBug.swift",
         "Sources/Machine/StopSignal.swift",
         "Sources/Machine/SystemThread.swift",

@@ -42,47 +42,21 @@ extension PeerCommandClient: ScaleClient {
 
 /// Uses the client URLs, with etcdctl's flags and variables.
 final class AdministratorScaleClient: ScaleClient {
-    private let endpoints: EndpointFlags
+    private let client: ClusterClient
     private let deadline: UInt64
-    /// The endpoint that responded last comes first.
-    private var urls: [EndpointURL]
 
     /// A member that does not respond within this time counts as down.
     private static let pollNanoseconds: UInt64 = 5_000_000_000
-    private static let callMilliseconds = 10_000
-
-    /// Why a call failed at every endpoint.
-    private struct Failure: Error {
-        /// For display only.
-        let reason: String
-        /// The statuses of the members that responded.
-        let statuses: [RPCStatus]
-
-        var isUnimplemented: Bool { statuses.contains { $0.code == .unimplemented } }
-
-        /// Whether no retry can succeed.
-        var isFinal: Bool {
-            statuses.contains { status in
-                // Martlet's own preconditions, such as --martlet-members on all members, need an operator.
-                guard let error = EtcdError(rawValue: status.message) else {
-                    return status.code == .failedPrecondition
-                }
-                return [.permissionDenied, .userNameEmpty, .userNotFound, .authenticationFailed]
-                    .contains(error)
-            }
-        }
-    }
 
     init(_ flags: CommandFlags) throws(CommandError) {
-        endpoints = try EndpointFlags(flags)
-        urls = endpoints.urls
+        client = ClusterClient(try EndpointFlags(flags), awaitsRecovery: false)
         deadline = try flags.deadline(after: "wait")
     }
 
     func unavailableMembers(among members: [MemberRow]) throws(CommandError) -> [UInt64] {
         while true {
             let survey = Survey(
-                attempts: ClusterPoll(endpoints).run(
+                attempts: ClusterPoll(client.endpoints).run(
                     until: MonotonicClock.nanoseconds + Self.pollNanoseconds))
             guard survey.foreign.isEmpty else {
                 throw .refused("the endpoints belong to different clusters: see \"martlet status\"")
@@ -103,12 +77,13 @@ final class AdministratorScaleClient: ScaleClient {
     }
 
     func remove(_ member: MemberRow, among members: [MemberRow]) -> String {
-        do throws(Failure) {
-            let _: BootstrapResponse = try call(
+        do throws(CommandError) {
+            let _: BootstrapResponse = try client.call(
                 .memberRemove, MemberRemoveRequest.with { $0.id = member.id })
             return "it is still listed"
         } catch {
-            return error.reason
+            client.skipMember()
+            return "\(error)"
         }
     }
 
@@ -116,18 +91,20 @@ final class AdministratorScaleClient: ScaleClient {
         -> DeclareMembersResponse
     {
         while true {
-            do throws(Failure) {
-                return try call(.scale, request)
+            do throws(ClientError) {
+                guard
+                    let response: DeclareMembersResponse = try client.attemptIfImplemented(
+                        .scale, request.encoded())
+                else { break }
+                return response
             } catch {
-                guard !error.isUnimplemented else {
-                    throw .refused(
-                        "a member runs an older release: upgrade it, or run this on a member's host"
-                    )
-                }
-                if error.isFinal { throw .refused(error.reason) }
-                try pause(because: error.reason)
+                let failure = EndpointFlags.commandError(error)
+                if Self.isFinal(error) { throw failure }
+                client.skipMember()
+                try pause(because: "\(failure)")
             }
         }
+        throw .refused("a member runs an older release: upgrade it, or run this on a member's host")
     }
 
     func pause(because reason: String) throws(CommandError) {
@@ -135,31 +112,14 @@ final class AdministratorScaleClient: ScaleClient {
         usleep(500_000)
     }
 
-    /// Tries each endpoint, because a member that accepts connections may still have no leader.
-    private func call<Response: WireDecodable>(_ method: Method, _ request: some WireMessage)
-        throws(Failure) -> Response
-    {
-        var (reasons, statuses) = ([String](), [RPCStatus]())
-        for url in urls {
-            do throws(CommandError) {
-                let response = try EndpointFlags.withClientErrors {
-                    () throws(ClientError) -> Response in
-                    do throws(ClientError) {
-                        let client = try GRPCClient(to: endpoints.target(url))
-                        return try client.call(
-                            method, request.encoded(), token: try endpoints.logIn(client, at: url),
-                            timeoutMilliseconds: Self.callMilliseconds)
-                    } catch {
-                        if case .refused(let status) = error { statuses.append(status) }
-                        throw error
-                    }
-                }
-                urls = [url] + urls.filter { $0 != url }
-                return response
-            } catch {
-                if !reasons.contains("\(error)") { reasons.append("\(error)") }
-            }
+    /// Whether no retry can succeed.
+    private static func isFinal(_ failure: ClientError) -> Bool {
+        guard case .refused(let status) = failure else { return false }
+        // Martlet's own preconditions, such as --martlet-members on all members, need an operator.
+        guard let error = EtcdError(rawValue: status.message) else {
+            return status.code == .failedPrecondition
         }
-        throw Failure(reason: reasons.joined(separator: "; "), statuses: statuses)
+        return [.permissionDenied, .userNameEmpty, .userNotFound, .authenticationFailed].contains(
+            error)
     }
 }

@@ -16,7 +16,7 @@ struct ClusterUsage {
         var status = DecodedStatusResponse.empty
         var members: [WireMember] = []
         var clients: [[QueryValue]] = []
-        var token = ""
+        var token: String?
     }
 
     static let prefixColumns = ["prefix", "keys", "bytes", "writes_per_second"]
@@ -27,7 +27,7 @@ struct ClusterUsage {
     private let endpoints: EndpointFlags
     private let timeout: Int
     private let isLocal: Bool
-    private var token = ""
+    private var token: String?
     private(set) var members: [WireMember] = []
     /// The IDs of the members whose clients are included.
     private(set) var responded: [UInt64] = []
@@ -57,7 +57,7 @@ struct ClusterUsage {
                 usable.append(reading)
             }
         }
-        token = usable.first?.token ?? ""
+        token = usable.first?.token
         guard let newest = usable.max(by: { $0.status.header.revision < $1.status.header.revision })
         else {
             throw .refused(
@@ -68,11 +68,13 @@ struct ClusterUsage {
         clients = Array(Self.sum(usable.flatMap(\.clients)).prefix(lines))
         // Without a leader, or on a learner, the local state is all that can be shown.
         let readsLocally = isLocal || newest.status.leader == 0 || newest.members.isEmpty
-        prefixes = try MemberConnection(endpoints.only(newest.url), timeout: timeout, token: token)
-            .rows(
-                "SELECT * FROM prefixes ORDER BY bytes DESC LIMIT \(lines)", isLocal: readsLocally
-            )
-            .filter { $0.count == Self.prefixColumns.count }
+        prefixes = try ClusterClient(
+            endpoints.only(newest.url), timeout: timeout, token: token, awaitsRecovery: false
+        )
+        .rows(
+            "SELECT * FROM prefixes ORDER BY bytes DESC LIMIT \(lines)", isLocal: readsLocally
+        )
+        .filter { $0.count == Self.prefixColumns.count }
         quotas = QuotaListing(readsLocally ? [] : quotaUsage(usable.map(\.url), lines: lines))
     }
 
@@ -81,8 +83,8 @@ struct ClusterUsage {
         let request = QuotaRequest.with { $0.accountsMax = Int64(lines) }
         for url in urls {
             do throws(CommandError) {
-                let connection = MemberConnection(
-                    endpoints.only(url), timeout: timeout, token: token)
+                let connection = ClusterClient(
+                    endpoints.only(url), timeout: timeout, token: token, awaitsRecovery: false)
                 return (try connection.call(.quota, request) as QuotaResponse).usage
             } catch {
                 // This member may run an older release.
@@ -99,7 +101,10 @@ struct ClusterUsage {
                 urls.append(url)
                 parallel.start { [endpoints, timeout, token] in
                     Self.query(
-                        url, MemberConnection(endpoints.only(url), timeout: timeout, token: token))
+                        url,
+                        ClusterClient(
+                            endpoints.only(url), timeout: timeout, token: token,
+                            awaitsRecovery: false))
                 }
             }
         }
@@ -120,7 +125,7 @@ struct ClusterUsage {
         }
     }
 
-    private static func query(_ url: EndpointURL, _ connection: MemberConnection) -> Reading {
+    private static func query(_ url: EndpointURL, _ connection: ClusterClient) -> Reading {
         var reading = Reading(url: url)
         do throws(CommandError) {
             reading.clients = try connection.rows("SELECT * FROM clients", isLocal: true)

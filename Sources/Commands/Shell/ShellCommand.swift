@@ -31,7 +31,7 @@ enum ShellCommand {
                         "usage: martlet shell [flags] [DATABASE] [COMMAND]; see martlet shell --help"
                     )
                 }
-                exit(1)
+                Console.finish(1)
             }
         })
 
@@ -82,7 +82,7 @@ enum ShellCommand {
         let editor =
             isatty(STDIN_FILENO) == 1
             ? LineEditor(words: ShellSession.words, clearsOnInterrupt: !isDqlite) : nil
-        if editor != nil, !isDqlite { session.connection.cancelCallsOnInterrupt() }
+        if editor != nil, !isDqlite { CallInterrupt.install() }
         var reader = StatementReader()
         var hasFailed = false
         func run(_ statements: [String]) {
@@ -108,7 +108,7 @@ enum ShellCommand {
             }
         }
         // An interactive user has seen the error; a script needs the exit status.
-        if hasFailed, editor == nil { exit(1) }
+        if hasFailed, editor == nil { Console.finish(1) }
     }
 }
 

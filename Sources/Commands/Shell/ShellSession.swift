@@ -15,7 +15,7 @@ internal import Transport
 
 /// Runs commands; confined to one thread.
 final class ShellSession {
-    let connection: MemberConnection
+    let connection: ClusterClient
     let format: RowFormat
     let timeout: Int
     let isLocal: Bool
@@ -56,8 +56,9 @@ final class ShellSession {
         self.format = format
         isLocal = try flags.boolean("local")
         timeout = Int(try flags.integer("timeout", in: 1...60_000, of: .milliseconds(1)))
-        connection = MemberConnection(
-            try EndpointFlags(flags, nodes: Self.nodes(flags)), timeout: timeout)
+        connection = ClusterClient(
+            try EndpointFlags(flags, nodes: Self.nodes(flags)), timeout: timeout,
+            awaitsRecovery: false)
     }
 
     /// The addresses given by --servers; nil if etcdctl's flags select the endpoints.
@@ -99,7 +100,8 @@ final class ShellSession {
                     ? "{\n\t\"FailureDomain\": 0,\n\t\"Weight\": 0\n}" : "\(address)|0|0")
         case (".remove", 2):
             let id = try member(at: words[1]).id
-            try connection.call(.memberRemove, MemberRemoveRequest.with { $0.id = id }) { _ in }
+            let _: ReceivedHeaderResponse = try connection.call(
+                .memberRemove, MemberRemoveRequest.with { $0.id = id })
         case (".dump", 2), (".dump", 3):
             _ = try member(at: words[1])
             try KineDump.write(words.count == 3 ? words[2] : "db.bin", from: connection.endpoints)
@@ -233,8 +235,8 @@ final class ShellSession {
         let hidesBytes = !ShellCommand.isDqlite && !sql.lowercased().contains("_bytes")
         var text = RowText(format, width: width, hidesBytes: hidesBytes)
         do throws(CommandError) {
-            try connection.call(.query, request) { (message) throws(WireError) in
-                text.add(try QueryPart(decoding: message))
+            try connection.stream(.query, request) { (part: QueryPart) in
+                text.add(part)
                 // The reader closed the pipe, as `head` does: exit quietly.
                 if !text.flush(isLast: false) { Console.finish(0) }
             }

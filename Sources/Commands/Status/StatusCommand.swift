@@ -161,8 +161,9 @@ enum StatusCommand {
             let statements = MonotonicClock.nanoseconds < deadline ? [query.sql] : []
             let results = Parallel.map(statements, until: deadline) { sql -> [String] in
                 do throws(CommandError) {
-                    return try MemberConnection(member).rows(sql, isLocal: true).compactMap(
-                        \.first?.plainText)
+                    return try ClusterClient(member, awaitsRecovery: false).rows(sql, isLocal: true)
+                        .compactMap(
+                            \.first?.plainText)
                 } catch {
                     return ["Details are not available: \(error)"]
                 }

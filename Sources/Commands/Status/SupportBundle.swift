@@ -32,7 +32,8 @@ enum SupportBundle {
             url in
             Result { () throws(CommandError) -> MemberBundle in
                 guard let url else { throw .refused("its client URL cannot be used") }
-                return try MemberConnection(endpoints.only(url)).call(.bundle, MemberBundle.empty)
+                return try ClusterClient(endpoints.only(url), awaitsRecovery: false).call(
+                    .bundle, MemberBundle.empty)
             }
         }
         var missing: [String] = []

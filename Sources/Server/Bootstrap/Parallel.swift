@@ -41,12 +41,18 @@ package final class Parallel<Output: Sendable>: Sendable {
             if done > seen { follow(now) }
             seen = done
             if done == results.count { break }
-            monitor.lock()
-            if results.count(where: { $0 != nil }) == done {
-                finished.wait(monitor, untilNanoseconds: deadline)
-            }
-            monitor.unlock()
+            _ = wait(forMoreThan: done, until: deadline)
         }
+        return results
+    }
+
+    /// Waits until more than `count` tasks are done or until `deadline`; may return earlier.
+    package func wait(forMoreThan count: Int, until deadline: UInt64) -> [Output?] {
+        monitor.lock()
+        if results.count(where: { $0 != nil }) <= count {
+            finished.wait(monitor, untilNanoseconds: deadline)
+        }
+        monitor.unlock()
         return results
     }
 

@@ -6,6 +6,8 @@ import CNGHTTP2
 internal import Calls
 
 /// A blocking gRPC client; confined to one thread.
+///
+/// It never waits for the server's SETTINGS, which a member that does not serve withholds until a request arrives.
 public final class GRPCClient {
     /// The flow-control window, large enough for full throughput on a high-latency link.
     private static let windowBytes: Int32 = 8 << 20
@@ -108,11 +110,18 @@ public final class GRPCClient {
     /// etcd's grpc-proxy ends a watch whose client has finished sending.
     package func beginStream(_ path: String, _ message: [UInt8], token: String) throws(ClientError)
     {
+        try beginRequiringLeader(path, message, token: token)
+        current.keepsSending = true
+    }
+
+    /// Like `begin`, for a call that a server without a leader refuses at once.
+    package func beginRequiringLeader(_ path: String, _ message: [UInt8], token: String = "")
+        throws(ClientError)
+    {
         precondition(calls.isEmpty, "a call while another one is open")
         current = try start(
             path, message, token: token, timeoutMilliseconds: nil, metadata: [("hasleader", "true")]
         )
-        current.keepsSending = true
     }
 
     /// Makes unary calls concurrently, and returns their results in the order of the messages.
