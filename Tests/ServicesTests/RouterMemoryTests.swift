@@ -119,6 +119,27 @@ import Testing
         rig.loop.forget()
     }
 
+    @Test("event loops share the slots for keepalives, and free them")
+    func keepAlivesOfSeveralLoops() throws {
+        let (rig, shared) = (try ReplicaRig.started(), ClientMemory())
+        let loops = (0..<5).map { _ in RouterRig(beside: rig, memory: shared) }
+        #expect(
+            loops.map { floodKeepAlives($0, on: ConnectionLoad()) } == [1000, 1000, 1000, 500, 250])
+        for other in loops[..<2] { other.router.abandon() }
+        #expect(floodKeepAlives(loops[4], on: ConnectionLoad()) == 1000)
+        for other in loops { other.loop.forget() }
+    }
+
+    @Test("event loops share the queue of read-only transactions")
+    func readTxnsOfSeveralLoops() {
+        let account = MemoryAccount()
+        var queues = [ReadTxnQueue(account), ReadTxnQueue(account)]
+        var results = [0, 1].map { queues[$0].add(FakeCall(), .empty, 40 << 20) }
+        queues.removeFirst()
+        results.append(queues[0].add(FakeCall(), .empty, 40 << 20))
+        #expect(results == [true, false, true])
+    }
+
     @Test("floods of keepalives are slowed down although there is memory for them")
     func keepAlivesOfManyConnections() throws {
         let rig = try RouterRig()

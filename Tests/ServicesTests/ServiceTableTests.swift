@@ -58,7 +58,7 @@ import Testing
 
     @Test("calls that wait for their token keep their messages in order, within one bound for all")
     func waiting() throws {
-        var waiting = WaitingCalls()
+        var waiting = WaitingCalls(MemoryAccount())
         let calls = (0..<3).map { _ in FakeCall() }
         let large = [UInt8](repeating: 0, count: AuthLimits.waitingBytesMax / 2)
         try waiting.add([1], of: calls[0], .watch)

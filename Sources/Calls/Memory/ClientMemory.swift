@@ -29,6 +29,7 @@ package final class ClientMemory: Sendable {
     private let critical = Atomic<Int>(0)
     private let shortages = Mutex([Int](repeating: 0, count: MemoryShortage.allCases.count))
     private let report: Report
+    let queueSums = SharedQueue.allCases.map { _ in QueueShare.Sum() }
 
     package typealias Report = @Sendable (MemoryShortage, _ client: String, ExceededLimit?) -> Void
 

@@ -28,7 +28,7 @@ package enum AuthLimits {
     package static let tokensPerLoopMax = 4096
     /// Limits both the calls per event loop that wait until this member applies their login, and each call's messages.
     package static let waitingMessagesMax = 1024
-    /// The total size of those waiting messages per event loop; by default, one message has at most 2 MiB.
+    /// The total size of those waiting messages per member; by default, one message has at most 2 MiB.
     package static let waitingBytesMax = 16 << 20
     /// The overhead charged per waiting message, so that empty messages count against `waitingBytesMax`.
     package static let waitingMessageCost = 64
@@ -44,7 +44,7 @@ package enum AuthLimits {
     package static let hostLimitThreshold = hashesWaitingMax / 2
     /// The most queued hashes per client host once the queue reaches `hostLimitThreshold`, so others get slots.
     package static let hashesPerHostMax = 8
-    /// The memory per event loop for logins that wait for a password hash; identical logins share one hash.
+    /// The memory per member for logins that wait for a password hash; identical logins share one hash.
     package static let loginsWaitingBytesMax = 64 << 20
     /// The memory that the logins waiting for one hash may always use, even beyond `loginsWaitingBytesMax`.
     package static let loginsWaitingShareBytes = loginsWaitingBytesMax / hashesWaitingMax

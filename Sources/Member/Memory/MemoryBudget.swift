@@ -116,7 +116,7 @@ package struct MemoryBudget: Equatable, Sendable {
         share(128, atMost: ReplicaLimits.forwardedUnacknowledgedBytesMax)
     }
 
-    /// The size of responses queued for one event loop or follower above which large responses are dropped.
+    /// The size of responses queued for the event loops, or for one follower, above which large responses are dropped.
     package var queuedResponseBytes: Int { share(16, atMost: ForwardFrames.responseBytesMax) }
 
     /// The size of responses awaiting a quorum above which the leader starts no batch and lists no leases.
@@ -131,8 +131,11 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The limit on receipts (Receipt.swift); 16 MiB holds seven seconds' worth at 30,000 forwarded puts per second.
     var receiptBytes: Int { share(64, atMost: 16 << 20) }
 
-    /// The limit on events per batch and per event loop queue; watches read any further events from the store.
+    /// The limit on events per batch; watches read any further events from the store.
     var eventBytes: Int { share(64, atMost: ReplicaLimits.eventBytesPerLoopMax) }
+
+    /// The limit on events queued for one event loop; loops that fall behind at different times hold different events.
+    func queuedEventBytes(loops: Int) -> Int { share(64 * loops, atMost: eventBytes) }
 
     /// The maximum number of keys that one request may delete, if the keys are short.
     var changesPerRequestMax: Int { share(1536, atMost: ReplicaLimits.changesPerRequestMax) }
@@ -193,10 +196,8 @@ package struct MemoryBudget: Equatable, Sendable {
         min(max(clientBytes / loops / (10 << 20), 2), LoopStore.longReadsMax)
     }
 
-    /// The maximum pending keepalives per event loop, at 1 KiB each; the replica's queue holds those of eight loops.
-    package func keepAlivesMax(loops: Int) -> Int {
-        min(4000, max(2000, 16_000 / loops), clientBytes / 10 / loops / 1024)
-    }
+    /// The maximum pending keepalives of a member, at 1 KiB each; the leader's queue holds those of five members.
+    package var keepAlivesMax: Int { min(4000, clientBytes / 10 / 1024) }
 
     /// The memory charged to one snapshot download for its buffers.
     package var snapshotBytes: Int { min(8 << 20, clientBytes / 6) }

@@ -89,9 +89,10 @@ final class Publisher: ReplicaPart {
     private func deliver(_ events: [ChangeEvent], revision: Int64) {
         guard !events.isEmpty, publication.isWatched else { return }
         let shared = EventBatch(events: events, revision: revision)
+        let bytesMax = settings.memory.queuedEventBytes(loops: settings.loopCount)
         for loop in publication.loops where publication.isWatched(by: loop) {
             let waiting = output.eventBytesWaiting(on: loop)
-            if waiting + shared.byteCount > settings.memory.eventBytes, waiting > 0 {
+            if waiting + shared.byteCount > bytesMax, waiting > 0 {
                 #if SIMULATION
                     if ServerBug.skipUntold.isPlanted { continue }
                 #endif

@@ -8,8 +8,8 @@ package protocol ReplicaOutput: AnyObject {
     func post(_ message: LoopMessage, to loop: Int)
     /// Returns the bytes of events that were posted to a loop and are not yet consumed.
     func eventBytesWaiting(on loop: Int) -> Int
-    /// Returns the bytes of responses that were posted to a loop and are not yet consumed.
-    func responseBytesWaiting(on loop: Int) -> Int
+    /// The bytes of responses that were posted to any loop and are not yet consumed.
+    var responseBytesWaiting: Int { get }
     /// Sends a Raft message, which may be lost but must not be delayed by other traffic.
     func send(_ message: Message)
     /// Sends Raft messages and flushes posted messages immediately, in the middle of a long turn.
@@ -40,7 +40,7 @@ package protocol ReplicaOutput: AnyObject {
 
 extension ReplicaOutput {
     /// Defaults to 0, for hosts whose event loops consume messages immediately.
-    func responseBytesWaiting(on loop: Int) -> Int { 0 }
+    var responseBytesWaiting: Int { 0 }
 
     func note(_ activity: ReplicaActivity) {}
 

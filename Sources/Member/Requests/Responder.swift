@@ -34,7 +34,7 @@ final class Responder: ReplicaPart {
                 retryableCalls[ticket] = nil
                 retryableCalls.releaseSpareCapacity()
             }
-            switch droppingIfOverBudget(outcome, on: Int(ticket.loop)) {
+            switch droppingIfOverBudget(outcome) {
             case .message(let bytes): output.post(.response(ticket, bytes), to: Int(ticket.loop))
             case .failure(let status): output.post(.failure(ticket, status), to: Int(ticket.loop))
             case .notTaken: break
@@ -87,10 +87,10 @@ final class Responder: ReplicaPart {
         return round == .zero ? SenderState() : SenderState(term: node.term, round: round)
     }
 
-    /// Replaces a large response with an error if the event loop's queued responses exceed their budget.
-    private func droppingIfOverBudget(_ outcome: RequestOutcome, on loop: Int) -> RequestOutcome {
+    /// Replaces a large response with an error if the event loops' queued responses exceed their budget.
+    private func droppingIfOverBudget(_ outcome: RequestOutcome) -> RequestOutcome {
         guard case .message(let bytes) = outcome, bytes.count > ClientMemory.smallBytesMax,
-            output.responseBytesWaiting(on: loop) > settings.memory.queuedResponseBytes
+            output.responseBytesWaiting > settings.memory.queuedResponseBytes
         else { return outcome }
         return .failure(EtcdError.responseDropped.status)
     }

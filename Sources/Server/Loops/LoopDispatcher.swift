@@ -117,7 +117,7 @@ final class LoopDispatcher: ReplicaOutput {
         outgoing[loop].append(message)
     }
 
-    func responseBytesWaiting(on loop: Int) -> Int { mailboxes[loop].responseBytesWaiting }
+    var responseBytesWaiting: Int { mailboxes.reduce(0) { $0 + $1.responseBytesWaiting } }
 
     func eventBytesWaiting(on loop: Int) -> Int {
         mailboxes[loop].eventBytesWaiting + outgoingEventBytes[loop]

@@ -54,7 +54,7 @@ final class LeaseService {
 
     /// Whether to stop reading a stream until some of its pending keepalives have their responses.
     ///
-    /// The event loop has `keepAlivesMax` slots for pending keepalives, and a busy connection is paused once it holds
+    /// The member has `keepAlivesMax` slots for pending keepalives, and a busy connection is paused once it holds
     /// as many slots as remain free. A single busy connection thus gets half of them, and several get equal shares.
     private func isCongested(_ stream: KeepAliveStream) -> Bool {
         guard stream.pendingCount > 0 else { return false }

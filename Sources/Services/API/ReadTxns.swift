@@ -12,18 +12,19 @@ final class ReadTxns {
     private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
-    private var queue = ReadTxnQueue()
+    private var queue: ReadTxnQueue
     private let allowance: ProcessorAllowance
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
+        queue = ReadTxnQueue(context.memory)
         let environment = context.environment
         allowance = ProcessorAllowance(
             clock: { environment.processorMilliseconds },
             elapsedClock: { environment.now.milliseconds })
     }
 
-    func abandon() { queue = ReadTxnQueue() }
+    func abandon() { queue = ReadTxnQueue(context.memory) }
 
     /// Runs a read-only transaction immediately, or in a later step if it may take long.
     ///
@@ -168,9 +169,11 @@ extension TxnView {
 /// Read-only transactions that wait for a step of their event loop, in FIFO order.
 struct ReadTxnQueue {
     private(set) var waiting: [(call: any ServiceCall, request: TxnRequest, cost: Int)] = []
-    private var byteCount = 0
+    private let size: QueueShare
 
-    /// The capacity of the queue; further requests are refused as "too many requests".
+    init(_ memory: MemoryAccount) { size = QueueShare(of: .readTxnBytes, in: memory) }
+
+    /// The capacity of all loops' queues together; further requests are refused as "too many requests".
     private static let bytesMax = 64 << 20
     /// The memory that a queued request takes in addition to its encoded size.
     private static let overheadBytes = 1 << 10
@@ -178,14 +181,14 @@ struct ReadTxnQueue {
     /// Appends a request whose encoded size is `bytes`; returns false if the queue is full.
     mutating func add(_ call: any ServiceCall, _ request: TxnRequest, _ bytes: Int) -> Bool {
         let cost = bytes + Self.overheadBytes
-        guard byteCount + cost <= Self.bytesMax else { return false }
-        byteCount += cost
+        guard size.total + cost <= Self.bytesMax else { return false }
+        size.own += cost
         waiting.append((call, request, cost))
         return true
     }
 
     mutating func remove(first count: Int) {
-        for txn in waiting.prefix(count) { byteCount -= txn.cost }
+        for txn in waiting.prefix(count) { size.own -= txn.cost }
         waiting.removeFirst(count)
     }
 }

@@ -18,6 +18,7 @@ package final class ReplicaClient {
     private var reads: ReadBatcher
     /// The memory charged for the calls in `table` and `reads`, which stay there even if their clients cancel.
     private var waitingBytes = 0
+    private let keepAlives: QueueShare
     private var connectionCount: UInt64 = 0
     private var isSweeping = false
     private var readIndexRequestTime = Tick(milliseconds: 0)
@@ -32,6 +33,7 @@ package final class ReplicaClient {
     init(_ context: ServiceContext, _ auth: LoopAuth) {
         self.context = context
         self.auth = auth
+        keepAlives = QueueShare(of: .keepAlives, in: context.memory)
         table = CallTable(loop: context.loop)
         reads = ReadBatcher(loop: context.loop)
     }
@@ -43,7 +45,8 @@ package final class ReplicaClient {
         chargeWaiting()
     }
 
-    var keepAliveCount: Int { table.keepAliveCount }
+    /// The pending keepalives of all event loops.
+    var keepAliveCount: Int { keepAlives.total }
 
     // MARK: finishing calls
 
@@ -187,6 +190,7 @@ package final class ReplicaClient {
         let bytes = (table.count + reads.count) * Self.waitingCallBytes
         context.memory.charge(bytes - waitingBytes)
         waitingBytes = bytes
+        keepAlives.own = table.keepAliveCount
     }
 
     /// Refuses a request while this member is stalled, which means that it cannot catch up with the committed log.

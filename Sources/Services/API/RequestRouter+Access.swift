@@ -6,6 +6,7 @@
 //   call --(token's login not applied yet)--> waits for a read index, in order --> dispatched again
 //     \--> onArrival: checked here    onReading: by the read itself    onExecution: by the leader
 
+internal import Calls
 internal import Etcd
 internal import Member
 
@@ -19,7 +20,9 @@ struct WaitingCalls {
 
     private var calls: [Waiting] = []
     /// The total cost of the queued messages, limited by `AuthLimits.waitingBytesMax`.
-    private var byteCount = 0
+    private let size: QueueShare
+
+    init(_ memory: MemoryAccount) { size = QueueShare(of: .unknownTokenBytes, in: memory) }
 
     var isEmpty: Bool { calls.isEmpty }
     var count: Int { calls.count }
@@ -42,9 +45,9 @@ struct WaitingCalls {
         let count = index.map { calls[$0].messages.count } ?? calls.count
         let cost = Self.cost(of: message)
         guard count < AuthLimits.waitingMessagesMax,
-            byteCount + cost <= AuthLimits.waitingBytesMax
+            size.total + cost <= AuthLimits.waitingBytesMax
         else { throw CallFailure(.tooManyRequests) }
-        byteCount += cost
+        size.own += cost
         if let index {
             calls[index].messages.append(message)
         } else {
@@ -56,7 +59,7 @@ struct WaitingCalls {
     mutating func take(_ call: any ServiceCall) -> (method: Method, messages: [[UInt8]])? {
         guard let index = calls.firstIndex(where: { $0.call === call }) else { return nil }
         let found = calls.remove(at: index)
-        byteCount -= found.messages.reduce(0) { $0 + Self.cost(of: $1) }
+        size.own -= found.messages.reduce(0) { $0 + Self.cost(of: $1) }
         return (found.method, found.messages)
     }
 
@@ -64,9 +67,9 @@ struct WaitingCalls {
         if !calls.isEmpty { _ = take(call) }
     }
 
-    /// Traps if `byteCount` has leaked.
+    /// Traps if `size` has leaked.
     func checkInvariants() {
-        precondition(!calls.isEmpty || byteCount == 0, "\(byteCount) bytes of no call wait")
+        precondition(!calls.isEmpty || size.own == 0, "\(size.own) bytes of no call wait")
     }
 
     private static func cost(of message: [UInt8]) -> Int {

@@ -23,7 +23,7 @@ package final class RequestRouter {
     private let queries: QueryService
     private let leaderRequirement: LeaderRequirement
     /// Calls whose token this member does not know yet.
-    var waiting = WaitingCalls()
+    var waiting: WaitingCalls
     private lazy var table = ServiceTable([
         keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
         queries.handlers, ClusterService(context, replicaClient, auth, pacer).handlers,
@@ -36,6 +36,7 @@ package final class RequestRouter {
 
     package init(context: ServiceContext, watches hub: WatchHub) {
         self.context = context
+        waiting = WaitingCalls(context.memory)
         auth = LoopAuth(
             settings: context.limits.auth, status: context.status, store: context.store,
             environment: context.environment)
@@ -73,7 +74,7 @@ package final class RequestRouter {
         barrier.abandon()
         logins.abandon()
         leaderRequirement.abandon()
-        waiting = WaitingCalls()
+        waiting = WaitingCalls(context.memory)
     }
 
     // MARK: calls

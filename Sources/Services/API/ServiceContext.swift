@@ -97,8 +97,8 @@ package struct RouterLimits: Sendable {
     var listBytesMax = Int.max
     /// The maximum size of a response that cannot be sent in parts.
     var responseBytesMax = RangeLimits.unsplitResponseBytesMax
-    /// The maximum number of pending keepalives, shared by all connections of one event loop.
-    var keepAlivesMax = MemoryBudget().keepAlivesMax(loops: 1)
+    /// The maximum number of pending keepalives, shared by all connections of the member.
+    var keepAlivesMax = MemoryBudget().keepAlivesMax
     /// The memory charged for one snapshot download.
     var snapshotBytes = 0
     /// `--martlet-snapshot-format`.
@@ -135,7 +135,7 @@ package struct RouterLimits: Sendable {
         partsEncodedBytesMax = budget.encodedListBytes(loops: loops)
         (listBytesMax, responseBytesMax) = (budget.listBytes, budget.messageBytes)
         snapshotBytes = budget.snapshotBytes
-        keepAlivesMax = budget.keepAlivesMax(loops: loops)
+        keepAlivesMax = budget.keepAlivesMax
     }
 
     /// The maximum encoded size of a request message (Rules.md G12).

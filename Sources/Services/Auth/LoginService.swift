@@ -16,14 +16,15 @@ final class LoginService {
     private let context: ServiceContext
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
-    private var checks = PasswordChecks()
+    private var checks: PasswordChecks
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
         (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
+        checks = PasswordChecks(context.memory)
     }
 
     /// Drops the waiting logins when the event loop has stopped.
-    func abandon() { checks = PasswordChecks() }
+    func abandon() { checks = PasswordChecks(context.memory) }
 
     var handlers: [Method: MethodHandler] { [.authenticate: MethodHandler(authenticate)] }
 

@@ -2,6 +2,7 @@
 // Belongs here: which calls share a check. Never here: hashing (PasswordHash.swift), scheduling (LoginService.swift).
 // When a member stops, its clients all log in elsewhere at once, mostly as one user. One bcrypt run then serves them.
 
+internal import Calls
 internal import Member
 
 /// One verification, shared by all calls of an event loop with the same user and password.
@@ -37,7 +38,9 @@ final class PasswordCheck {
 struct PasswordChecks {
     // Looked up by digest, never iterated.
     private var checks: [[UInt8]: PasswordCheck] = [:]
-    private var byteCount = 0
+    private let size: QueueShare
+
+    init(_ memory: MemoryAccount) { size = QueueShare(of: .loginBytes, in: memory) }
 
     subscript(digest: [UInt8]) -> PasswordCheck? { checks[digest] }
 
@@ -46,10 +49,10 @@ struct PasswordChecks {
         // Even when the total limit is reached, each check may hold `loginsWaitingShareBytes`. Otherwise a flood of
         // logins with one wrong password would block all other logins.
         guard
-            byteCount < AuthLimits.loginsWaitingBytesMax
+            size.total < AuthLimits.loginsWaitingBytesMax
                 || check.byteCount < AuthLimits.loginsWaitingShareBytes
         else { return false }
-        byteCount += login.byteCount
+        size.own += login.byteCount
         check.byteCount += login.byteCount
         check.logins.append(login)
         checks[check.digest] = check
@@ -60,7 +63,7 @@ struct PasswordChecks {
     mutating func end(_ check: PasswordCheck) -> [PasswordCheck.Login] {
         guard checks[check.digest] === check else { return [] }
         checks[check.digest] = nil
-        byteCount -= check.byteCount
+        size.own -= check.byteCount
         return check.logins
     }
 }

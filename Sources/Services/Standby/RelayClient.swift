@@ -13,7 +13,7 @@ internal import Storage
 
 /// Confined to an event loop; the requests keep their tickets, so `ReplicaClient` counts them and times them out.
 final class RelayClient {
-    /// Connections with few waiting requests, and keepalives, may use as many slots again.
+    /// For the whole member; connections with few waiting requests, and keepalives, may use as many slots again.
     private static let pendingMax = 4096
     /// The leader needs the history until it has attributed each revision.
     private static let compactionDelayMilliseconds: UInt64 = 3000
@@ -23,7 +23,7 @@ final class RelayClient {
     private let auth: LoopAuth
     private let barrier: SourceBarrier
     private let deliver: (LoopMessage) -> Void
-    private var pendingCount = 0
+    private let pending: QueueShare
 
     /// - Parameter deliver: handles a result as if it came from the replica.
     init(
@@ -32,6 +32,7 @@ final class RelayClient {
     ) {
         (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
         (self.barrier, self.deliver) = (barrier, deliver)
+        pending = QueueShare(of: .relayedWrites, in: context.memory)
     }
 
     /// Returns nil unless a request is for the source.
@@ -45,12 +46,12 @@ final class RelayClient {
 
     func forward(_ request: ReplicaRequest, for call: any ServiceCall, ticket: CallTicket) {
         let hasReserve = request.isLightlyLoaded || request.body.isKeepAlive && !request.isBurst
-        guard pendingCount < Self.pendingMax * (hasReserve || call.isCleanup ? 2 : 1) else {
+        guard pending.total < Self.pendingMax * (hasReserve || call.isCleanup ? 2 : 1) else {
             return deliver(.failure(ticket, EtcdError.tooManyRequests.status))
         }
-        pendingCount += 1
+        pending.own += 1
         let task = InternalCall { [self] status, response in
-            pendingCount -= 1
+            pending.own -= 1
             guard status.code == .ok else { return deliver(.failure(ticket, status)) }
             guard let response else { return context.environment.submit(request) }
             deliver(.response(ticket, response))

@@ -24,6 +24,19 @@ import Testing
             ("two snapshots fit", 2 * budget.snapshotBytes <= clients / 100 * 45),
             ("a list fits beside lasting things", budget.listBytes <= clients / 4),
             ("watch steps are small", budget.watchStepBytes(loops: loops) * loops <= clients / 16),
+            (
+                "queued events add up",
+                budget.queuedEventBytes(loops: loops) * loops <= budget.limitBytes / 64
+            ),
+            (
+                "long reads add up",
+                budget.longReadsMax(loops: loops) * loops <= max(2, clients / (10 << 20))
+            ),
+            ("each loop's first snapshot fits", budget.snapshotBytes * loops <= clients / 4),
+            (
+                "five members' keepalives fit",
+                5 * budget.keepAlivesMax <= ReplicaLimits.queuedRequestsMax
+            ),
             ("the shares fit", budget.storeBytes + clients <= budget.limitBytes),
             ("clients get a fifth", clients >= budget.limitBytes / 5),
         ]
