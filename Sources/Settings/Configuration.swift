@@ -75,6 +75,8 @@ package struct Configuration: Sendable, Equatable {
     package var keepsPlainValues = false
     /// The memory limit for the member's caches and buffers; 0 to use the cgroup's limit or the default.
     package var memoryLimitBytes: Int64 = 0
+    /// The number of event loops for clients; 0 to derive it from the processors.
+    package var clientLoops = 0
 
     // TLS of the client listeners.
     package var certFile = ""

@@ -23,7 +23,7 @@ from client import Client, WatchStream
 from cluster import wait_until
 from etcdctl import TOOLS
 from hosts import running_hosts
-from server import Server, is_etcd
+from server import Server, client_loops, is_etcd
 from v2 import V2
 
 _serial = itertools.count(1)
@@ -41,7 +41,10 @@ class Shared:
         self.start()
 
     def start(self) -> None:
-        self.server = Server()
+        self.server = Server(start=False)
+        # Not the choice of whichever file happens to need it first.
+        self.server.loops = client_loops("") or 3
+        self.server.start()
         self.client = Client(self.server.endpoint)
 
     def close(self) -> None:

@@ -22,6 +22,7 @@ import socket
 import subprocess
 import tempfile
 import time
+import zlib
 from collections import deque
 from dataclasses import dataclass
 from pathlib import Path
@@ -58,6 +59,13 @@ def is_etcd() -> bool:
 
 # etcd's default, and Martlet's, which leaves room to grow without an alarm.
 DEFAULT_QUOTA = 2 << 30 if is_etcd() else 8 << 30
+
+
+def client_loops(test: str) -> int:
+    """The event loops of a test's servers: three for half of the files, chosen by name, and else 0, the default."""
+    if chosen := os.environ.get("MARTLET_CLIENT_LOOPS"):
+        return int(chosen)
+    return 3 * (zlib.crc32(Path(test.partition("::")[0]).name.encode()) % 2)
 
 
 def _own_ports() -> range:
@@ -163,6 +171,7 @@ class Server:
         self.process: subprocess.Popen[bytes] | None = None
         self.awaited = False  # somebody has heard how the process ended
         self._log_start = 0
+        self.loops = client_loops(os.environ.get("PYTEST_CURRENT_TEST", ""))
         self._new_ports()
         _open.add(self)
         if start:
@@ -241,13 +250,21 @@ class Server:
         if not self.executable.exists():
             raise ServerFailed(f"no server binary {self.executable}: build it, or set MARTLET_BIN")
         inherited = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
+        command = self.command()
+        if self.loops and self.executable == binary() and not is_etcd():
+            # The k8s-dqlite mode ignores variables, and a configuration file overrides flags too.
+            names = {str(word).partition("=")[0] for word in command}
+            if "--storage-dir" in names:
+                command = [*command, f"--martlet-client-loops={self.loops}"]
+            elif "--config-file" not in names:
+                inherited["ETCD_MARTLET_CLIENT_LOOPS"] = str(self.loops)
         # setpriv execs the server, so the pid is the server's; it must not outlive the tests.
         tie = ["setpriv", "--pdeathsig", "KILL", "--"] if shutil.which("setpriv") else []
         with open(self.log_path, "ab") as log:
             self._log_start = log.tell()
             self.awaited = False
             self.process = subprocess.Popen(
-                tie + self.launcher + self.command(), stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                tie + self.launcher + command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
                 cwd=self.folder, env={**inherited, **self.environment})
 
     def wait_ready(self, seconds: float = START_SECONDS) -> None:

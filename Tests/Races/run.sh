@@ -14,6 +14,8 @@ UNIT='TransportTests|\.(PageConcurrency|Backup|DiskReadThread|Lifetime|Logging|L
 UNIT+='|PeerNetwork|ServiceEndpoints|SnapshotExchange|Start|Stop|Watchdog)Tests'
 CONFORMANCE=(test_{auth_cluster,cluster_basic,lease,lock_election,maintenance,metrics,watch}.py)
 export MARTLET_TOOLS=${MARTLET_TOOLS:-$PWD/.venv}
+# With one client loop, as on two processors, races between loops cannot occur.
+export MARTLET_CLIENT_LOOPS=${MARTLET_CLIENT_LOOPS:-3}
 export TSAN_OPTIONS="suppressions='$HERE/suppressions.txt'"
 
 build() {

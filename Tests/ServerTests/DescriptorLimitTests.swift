@@ -27,6 +27,6 @@ import Testing
         #expect(DescriptorLimit.connectionsMax(descriptors: 1024, processors: 2) == 880)
         #expect(DescriptorLimit.connectionsMax(descriptors: 1024, processors: 64) == 512)
         #expect(DescriptorLimit.connectionsMax(descriptors: 200, processors: 2) == 100)
-        #expect(DescriptorLimit.connectionsMax > 0)
+        #expect(DescriptorLimit.connectionsMax(loops: 1) > 0)
     }
 }

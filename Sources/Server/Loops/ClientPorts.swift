@@ -28,7 +28,9 @@ final class ClientPorts {
         self.loops = loops
         self.services = services
         self.logger = logger
-        let connectionsMax = DescriptorLimit.connectionsMax - configuration.probeConnectionsMax
+        let connectionsMax =
+            DescriptorLimit.connectionsMax(loops: configuration.loopCount)
+            - configuration.probeConnectionsMax
         allowance = ConnectionAllowance(max: connectionsMax) { logger.warning("\($0)") }
     }
 
@@ -99,7 +101,7 @@ extension Configuration {
     ///
     /// It is separate from the clients' limit, so that clients cannot crowd out the probes and cause a restart.
     var probeConnectionsMax: Int {
-        listenMetricsURLs.isEmpty ? 0 : DescriptorLimit.connectionsMax / 8
+        listenMetricsURLs.isEmpty ? 0 : DescriptorLimit.connectionsMax(loops: loopCount) / 8
     }
 
     var connectionLimits: ConnectionLimits {

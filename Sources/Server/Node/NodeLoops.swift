@@ -14,10 +14,8 @@ final class NodeLoops {
     let set: LoopSet
     private var probes: ProbePorts?
 
-    init(_ budget: MemoryBudget = MemoryBudget()) {
-        // Leave one processor to the replica. Another loop would add wake-ups but no throughput.
-        group = MultiThreadedEventLoopGroup(
-            numberOfThreads: min(max(1, Processors.used - 1), budget.loopsMax))
+    init(count: Int = 1) {
+        group = MultiThreadedEventLoopGroup(numberOfThreads: count)
         set = LoopSet(group: group)
     }
 
@@ -37,5 +35,13 @@ final class NodeLoops {
         } catch {
             logger.debug("the metrics ports cannot be opened yet", metadata: ["error": "\(error)"])
         }
+    }
+}
+
+extension Configuration {
+    /// The number of client event loops.
+    var loopCount: Int {
+        // Leave one processor to the replica. Another loop would add wake-ups but no throughput.
+        min(clientLoops > 0 ? clientLoops : max(1, Processors.used - 1), memoryBudget.loopsMax)
     }
 }

@@ -17,13 +17,13 @@ enum DescriptorLimit {
     }
 
     /// The limit on client connections across all ports, which leaves enough descriptors for the rest of the process.
-    static var connectionsMax: Int {
+    static func connectionsMax(loops: Int) -> Int {
         let resource = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
         var limit = rlimit()
         // Without a known limit each listener still has its own bound.
         guard getrlimit(resource, &limit) == 0 else { return .max }
         return connectionsMax(
-            descriptors: Int(clamping: limit.rlim_cur), processors: Processors.used)
+            descriptors: Int(clamping: limit.rlim_cur), processors: max(Processors.used, loops))
     }
 
     /// The limit on client connections for a given descriptor limit.

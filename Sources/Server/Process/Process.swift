@@ -47,7 +47,7 @@ package func runServer(
         end(0, audit, sink)
     }
     do throws(NodeError) {
-        var loops = NodeLoops(configuration.memoryBudget)
+        var loops = NodeLoops(count: configuration.loopCount)
         let (directory, settings) = try signals.stoppable(by: stopped) { () throws(NodeError) in
             try StartPreparation(configuration, isCalledEtcd: isCalledEtcd, logger: logger).run(
                 loops: loops)
@@ -71,7 +71,7 @@ package func runServer(
             ServiceManager.notify(reason.isRestart || rejoins ? .restarting : .stopping)
             node.stop(restarts: reason.isRestart)
             signals.clearExitReason()
-            if rejoins || reason.isRestart { loops = NodeLoops(configuration.memoryBudget) }
+            if rejoins || reason.isRestart { loops = NodeLoops(count: configuration.loopCount) }
             switch reason {
             case .node(.removed) where rejoins:
                 try ServerNode.storing(in: directory) { () throws(StorageError) in

@@ -107,6 +107,12 @@ extension FlagTable {
             or if this is 0. Without either, the limit is half of the machine's memory.
             """),
         Flag(
+            "martlet-client-loops", default: "0", .member, .integer(\.clientLoops, in: 0...15),
+            """
+            Number of threads that serve clients, up to 15 and one per 128 MiB of the memory limit. 0 means one \
+            fewer than there are processors.
+            """),
+        Flag(
             "martlet-plain-values", default: "false", .member, .boolean(\.keepsPlainValues),
             """
             Keep the cluster on format 1, in which sqlite3 can read all values in the file db. An existing cluster \
