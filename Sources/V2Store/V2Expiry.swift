@@ -4,6 +4,7 @@
 // Nodes expire by *tree time*, a clock that is stored with the tree. Each leader resumes from the last persisted value
 // and advances it by its own monotonic clock. Without a leader, tree time stands still. A wrong or jumping wall clock
 // therefore never expires a key early. A leader change extends TTLs by the time that the old leader had not persisted.
+// Clients see dates, which a stored offset derives from tree time. That offset follows the leader's wall clock.
 
 internal import Etcd
 internal import Storage
@@ -48,6 +49,8 @@ package struct V2Clock {
     /// Whether `written`, the tree's last persisted state, has been loaded.
     private var hasBegun = false
     private var written = TreeState(firstIndex: 0)
+    /// Whether a command has carried the wall clock of the leader itself, which may not serve API v2.
+    private var hasOwnTime = false
 
     /// Returns the tree time in nanoseconds.
     func time(_ now: Tick) -> Int64 {
@@ -78,27 +81,36 @@ package struct V2Clock {
     mutating func begin(with state: TreeState) { (hasBegun, written) = (true, state) }
 
     /// Continues the clock of the previous executor, which was replaced when its last batch was discarded.
-    package mutating func resume(from former: V2Clock) { base = former.base }
+    package mutating func resume(from former: V2Clock) {
+        (base, hasOwnTime) = (former.base, former.hasOwnTime)
+    }
 
     /// Starts the clock from the persisted tree time on the first call; later calls persist it every `timeLagMax`.
     ///
-    /// - Parameter requestTime: Unix time in nanoseconds on the member that received the request.
+    /// - Parameters:
+    ///   - requestTime: Unix time in nanoseconds on the member that received the request.
+    ///   - isForwarded: whether that member is not the leader.
     mutating func begin(
-        _ tables: TreeTables, requestTime: Int64, now: Tick
+        _ tables: TreeTables, requestTime: Int64, isForwarded: Bool, now: Tick
     ) throws(StorageError) {
-        if !hasBegun {
+        let isFirst = !hasBegun
+        if isFirst {
             hasBegun = true
             written = try tables.state()
             written.time = max(written.time, time(now))
             // No node has a TTL, so tree time can safely jump forward to the wall clock.
             if try tables.firstExpiring() == nil { written.time = max(written.time, requestTime) }
             base = (written.time, now)
-            // Subtract 1 ms, the tick resolution, so that clients never see a TTL above the one they set.
-            written.offset = requestTime - written.time - 1_000_000
-            return try tables.set(written)
         }
+        if !isForwarded { hasOwnTime = true }
         let time = time(now)
-        guard time - written.time >= V2Limits.timeLagMax else { return }
+        // Subtract 1 ms, the tick resolution, so that clients never see a TTL above the one they set.
+        let offset = requestTime - time - 1_000_000
+        var isStep = abs(offset - written.offset) > V2Limits.clockErrorMax
+        // One follower's wrong clock must not move the dates of all existing nodes.
+        if isStep, isForwarded, hasOwnTime { isStep = try tables.firstExpiring() == nil }
+        guard isFirst || isStep || time - written.time >= V2Limits.timeLagMax else { return }
+        if isFirst || isStep { written.offset = offset }
         written.time = time
         try tables.set(written)
     }

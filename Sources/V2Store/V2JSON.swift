@@ -16,9 +16,15 @@ package struct V2Times: Sendable {
         (self.offset, self.now) = (offset, now)
     }
 
+    /// Returns the Unix time of an expiry, which a large step of the wall clock can move beyond the maximum.
+    func date(of expires: Int64) -> Int64 {
+        let (date, overflows) = expires.addingReportingOverflow(offset)
+        return overflows ? .max : date
+    }
+
     /// Returns the seconds until the tree time `expires`, rounded up.
     func secondsLeft(until expires: Int64) -> Int64 {
-        let left = max(0, expires + offset - now)
+        let left = max(0, date(of: expires) - max(0, now))
         return left / 1_000_000_000 + (left % 1_000_000_000 > 0 ? 1 : 0)
     }
 }
@@ -69,7 +75,7 @@ extension JSONWriter {
         guard showsContent else { return }
         if !node.isDirectory { text("value", utf8: node.value) }
         guard node.expires != 0 else { return }
-        text("expiration", "\(UTCTime(nanoseconds: node.expires + times.offset))")
+        text("expiration", "\(UTCTime(nanoseconds: times.date(of: node.expires)))")
         let left = times.secondsLeft(until: node.expires)
         if left != 0 { number("ttl", left) }
     }

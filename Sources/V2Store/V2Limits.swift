@@ -19,6 +19,8 @@ package enum V2Limits {
     static let bytesPerExpiryMax = 1 << 20
     /// How many nanoseconds the persisted tree time (V2Expiry.swift) may lag; a new leader adds the lag to every TTL.
     package static let timeLagMax: Int64 = 5_000_000_000
+    /// How many nanoseconds a wall clock may differ from the stored offset before it counts as stepped.
+    package static let clockErrorMax: Int64 = 1_000_000_000
     /// The latest allowed expiry, in Unix nanoseconds.
     ///
     /// It is decades below `Int64.max`, so that it cannot overflow when periods without a leader postpone expiries.

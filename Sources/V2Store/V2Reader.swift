@@ -60,7 +60,15 @@ package struct V2Reader {
 
     /// Returns the conversion from stored expiries to the times that clients see; `now` is in Unix nanoseconds.
     private func times(now: Int64) throws(StorageError) -> V2Times {
-        V2Times(offset: try tables.exist() ? tables.state().offset : 0, now: now)
+        guard try tables.exist() else { return V2Times(offset: 0, now: now) }
+        let state = try tables.state()
+        // A migration may have found no time to persist.
+        guard state.time > 0 else { return V2Times(offset: state.offset, now: now) }
+        // Tree time is persisted regularly while any node has a TTL, which bounds the error of a wrong wall clock.
+        let persisted = state.time + state.offset
+        return V2Times(
+            offset: state.offset, now: min(max(now, persisted), persisted + 2 * V2Limits.timeLagMax)
+        )
     }
 
     /// Returns the node at a path; throws `keyNotFound` or `notADirectory` as etcd does.
@@ -242,15 +250,16 @@ package struct V2Reader {
         }
     }
 
-    /// Returns the last persisted time and the earliest expiry, in tree time (V2Expiry.swift); nil if nothing expires.
-    package func firstExpiry() throws(StorageError) -> (written: Int64, end: Int64)? {
+    /// Returns the persisted tree time (V2Expiry.swift) with its offset, and the earliest expiry; nil if there is none.
+    package func firstExpiry() throws(StorageError) -> (written: Int64, offset: Int64, end: Int64)?
+    {
         guard try tables.exist() else { return nil }
-        let written = try tables.state().time
+        let state = try tables.state()
         // The contents of expired directories are due for removal immediately.
         if try !tables.children(of: V2Limits.expiredDirectories, limit: 1).isEmpty {
-            return (written, written)
+            return (state.time, state.offset, state.time)
         }
-        return try tables.firstExpiring().map { (written, $0.expires) }
+        return try tables.firstExpiring().map { (state.time, state.offset, $0.expires) }
     }
 
     /// Returns the total number of nodes that have expired.

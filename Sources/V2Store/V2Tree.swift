@@ -33,7 +33,9 @@ package final class V2Tree {
     }
 
     /// Executes a command; a rejected command changes no node and gets an error response.
-    package func run(_ command: V2Command, now: Tick) throws(StorageError) -> V2Response {
+    package func run(_ command: V2Command, now: Tick, isForwarded: Bool = false)
+        throws(StorageError) -> V2Response
+    {
         if try !tables.exist() {
             guard command.action == .put || command.action == .post else {
                 return try respond(to: command, now: now)
@@ -41,7 +43,7 @@ package final class V2Tree {
             try tables.create(
                 TreeState(firstIndex: V2Limits.firstIndex, time: command.time, offset: 0))
         }
-        try clock.begin(tables, requestTime: command.time, now: now)
+        try clock.begin(tables, requestTime: command.time, isForwarded: isForwarded, now: now)
         return try respond(to: command, now: now)
     }
 

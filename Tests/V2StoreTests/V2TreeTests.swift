@@ -138,6 +138,14 @@ private struct TreeRig {
         #expect(try tree.list().contains("expiration"))
     }
 
+    @Test("API v2: a step of the wall clock cannot make a distant expiration overflow")
+    func farEndAfterStep() throws {
+        let tree = try TreeRig()
+        _ = try tree.run(.put, "/a") { $0.timeToLive = 8_000_000_000 }
+        _ = try tree.run(.expire, "/") { $0.time = 1_800_000_000_000_000_000 }
+        #expect(try tree.list().contains("\"expiration\":\"2262-"))
+    }
+
     @Test("API v2: an expired directory's keys are deleted with it, in steps if there are many")
     func expiry() throws {
         var tree = try TreeRig()

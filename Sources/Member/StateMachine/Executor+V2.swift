@@ -27,7 +27,8 @@ extension Executor {
         v2.removalsMax = limits.deletionsMax
         let now = now
         return try storing { () throws(StorageError) in
-            try v2.run(command, now: now).encoded()
+            try v2.run(command, now: now, isForwarded: respondingMember != identity.member)
+                .encoded()
         }
     }
 }

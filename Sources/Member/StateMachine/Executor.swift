@@ -118,7 +118,7 @@ package final class Executor {
     /// Whether the last request changed keys.
     package private(set) var hasChangedKeys = false
     /// The member that received the current request, whose id goes into the response header (G4).
-    private var respondingMember: MemberID
+    private(set) var respondingMember: MemberID
 
     /// Reads the tables of the tip.
     ///

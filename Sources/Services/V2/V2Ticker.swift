@@ -17,6 +17,8 @@ package final class V2Ticker {
     private var nextExpiry: Int64?
     /// The last persisted value of the leader's expiry clock, and when this member first saw that value.
     private var persistedTime: (time: Int64, seen: Tick)?
+    /// The persisted difference between the wall clock and the expiry clock.
+    private var offset: Int64 = 0
 
     private static let intervalMilliseconds: UInt64 = 500
     /// The extra delay after which followers send the command too, because the leader may not serve API v2 itself.
@@ -54,10 +56,13 @@ package final class V2Ticker {
         let due =
             min(nextExpiry, persistedTime.time + V2Limits.timeLagMax)
             + (isLeading ? 0 : Self.followerDelayNanoseconds)
-        guard time >= due || isNewTerm && isLeading else { return }
+        // The command also corrects the offset. The margin is doubled, because `time` lags by up to one poll.
+        let wallClock = context.environment.wallClockNanoseconds
+        let hasStepped = abs(wallClock - time - offset) > 2 * V2Limits.clockErrorMax
+        guard time >= due || isLeading && (isNewTerm || hasStepped) else { return }
         term = context.status.term
         var command = V2Command(.expire, V2Path(.keys, names: []))
-        command.time = context.environment.wallClockNanoseconds
+        command.time = wallClock
         context.environment.submit(
             ReplicaRequest(origin: .nobody, body: .v2(command), byteCount: 0))
     }
@@ -69,6 +74,7 @@ package final class V2Ticker {
             }
             nextExpiry = found?.end
             guard let found else { return persistedTime = nil }
+            offset = found.offset
             if persistedTime?.time != found.written { persistedTime = (found.written, now) }
         } catch {
             context.store.report(error)
