@@ -7,9 +7,10 @@ struct QuotaModel {
         let prefix: [UInt8]
         var bytes: Int64 = 0
         var keys: Int64 = 0
+        var currentBytes: Int64 = 0
 
         var description: String {
-            "\(String(decoding: prefix, as: UTF8.self)): \(bytes) bytes, \(keys) keys"
+            "\(String(decoding: prefix, as: UTF8.self)): \(bytes) bytes, \(keys) keys of \(currentBytes) bytes"
         }
     }
 
@@ -17,7 +18,7 @@ struct QuotaModel {
 
     /// Every stored version and deletion.
     var changes: [(key: [UInt8], valueBytes: Int)] = []
-    var liveKeys: [[UInt8]] = []
+    var liveKeys: [(key: [UInt8], valueBytes: Int)] = []
 
     /// The accounts of a rule that are not empty, ordered by prefix.
     func accounts(under prefix: [UInt8], isPerChild: Bool) -> [Account] {
@@ -31,7 +32,12 @@ struct QuotaModel {
         for (key, valueBytes) in changes {
             change(key) { $0.bytes += Int64(3 * key.count + valueBytes + Self.metadataBytes) }
         }
-        for key in liveKeys { change(key) { $0.keys += 1 } }
+        for (key, valueBytes) in liveKeys {
+            change(key) {
+                $0.keys += 1
+                $0.currentBytes += Int64(3 * key.count + valueBytes + Self.metadataBytes)
+            }
+        }
         return accounts.values.sorted { $0.prefix.lexicographicallyPrecedes($1.prefix) }
     }
 }

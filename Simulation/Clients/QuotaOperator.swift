@@ -76,6 +76,11 @@ final class QuotaOperator: SimulatedClient {
         request.rule.bytesMax = Int64(minimum + random.within(0...20_000))
         request.rule.keysMax =
             random.chance(percent: 50) ? Int64(minimum + random.within(0...5)) : 0
+        // The random size also chooses the kinds of limits.
+        request.rule.isSoft = request.rule.bytesMax % 3 == 0
+        if request.rule.bytesMax % 2 == 0 {
+            request.rule.currentBytesMax = request.rule.bytesMax / 4
+        }
         let machine = random.below(world.nodes.count)
         world.note(
             "\(request.action == .set ? "set" : "remove") the quota rule on "

@@ -38,9 +38,13 @@ extension World {
     private func compare(_ usage: QuotaUsage, with model: QuotaModel, on node: SimulatedNode) {
         let (prefix, isPerChild) = (usage.rule.prefix.array, usage.rule.isPerChild)
         let expected = model.accounts(under: prefix, isPerChild: isPerChild)
-        let listed = usage.accounts.filter { $0.bytes != 0 || $0.keys != 0 }
-            .sorted { $0.prefix < $1.prefix }
-            .map { QuotaModel.Account(prefix: $0.prefix.array, bytes: $0.bytes, keys: $0.keys) }
+        let used = usage.accounts.filter { $0.bytes != 0 || $0.keys != 0 || $0.currentBytes != 0 }
+        let listed = used.sorted { $0.prefix < $1.prefix }
+            .map {
+                QuotaModel.Account(
+                    prefix: $0.prefix.array, bytes: $0.bytes, keys: $0.keys,
+                    currentBytes: $0.currentBytes)
+            }
         if !expected.isEmpty { marks.reach(.quotaUsageCompared) }
         guard listed != expected else { return }
         fail(
@@ -80,7 +84,7 @@ extension MemberProcess {
     fileprivate func quotaUsage(accountsMax: Int) throws(StorageError) -> ([QuotaUsage], Bool) {
         try LoopStore(pages: store.pages) { _ in }.read { (reader, view) throws(StorageError) in
             let usage = try QuotaUsage.list(
-                on: reader.connection, in: view, accountsMax: accountsMax)
+                on: reader.connection, in: view, accountsMax: accountsMax, isStoreFilling: false)
             return (usage, view.hasQuotaCounts)
         }
     }
@@ -88,7 +92,7 @@ extension MemberProcess {
     /// Reads the published state as watches and lists do, with decoded values.
     fileprivate func quotaModel() throws(StorageError) -> QuotaModel {
         var model = QuotaModel()
-        model.liveKeys = try liveKeys().live.map(\.item.key)
+        model.liveKeys = try liveKeys().live.map { ($0.item.key, $0.item.value.count) }
         try LoopStore(pages: store.pages) { _ in }.read { (reader, _) throws(StorageError) in
             let cursor = try ChangeCursor(reader: reader, from: PackedRevision(rawValue: 0))
             defer { cursor.close() }

@@ -38,6 +38,9 @@ package struct QuotaReport: FieldMessage {
     package var limits: [Limit] = []
     /// The limits by which this member refused writes in the last minute, with the usage at that time.
     package var refusals: [Limit] = []
+    /// False for 0.10.0, which does not see the rules that are `QuotaRule.isExtended`.
+    package var knowsExtendedRules = false
+    package var hasExtendedRules = false
 
     package static var empty: Self { Self() }
 
@@ -47,5 +50,7 @@ package struct QuotaReport: FieldMessage {
         try fields.field(2, &limits)
         try fields.field(3, &refusals)
         try fields.field(4, &index)
+        try fields.field(5, &knowsExtendedRules)
+        try fields.field(6, &hasExtendedRules)
     }
 }

@@ -10,17 +10,25 @@ extension Survey {
     private static let listedPrefixesMax = 10
 
     var quotaRuleFindings: [Finding] {
-        let latest = reporting.compactMap(\.report.quotas).max { $0.index < $1.index }
+        let reports = reporting.compactMap(\.report.quotas).sorted { $0.index > $1.index }
+        let complete = reports.first { $0.knowsExtendedRules }
+        let latest = complete?.hasExtendedRules == true ? complete : reports.first
         guard let quotas = latest, quotas.ruleCount > 0 else { return [] }
-        return [unenforcedRules, fullPrefixes(quotas)].compactMap { $0 }
+        return [unenforcedRules(quotas), fullPrefixes(quotas)].compactMap { $0 }
     }
 
-    private var unenforcedRules: Finding? {
-        guard let leader, let report = leader.report, report.quotas == nil, !report.has(.partial)
-        else { return nil }
+    private func unenforcedRules(_ quotas: QuotaReport) -> Finding? {
+        guard let leader, let report = leader.report, !report.has(.partial) else { return nil }
+        if let own = report.quotas, own.knowsExtendedRules || !quotas.hasExtendedRules {
+            return nil
+        }
+        let (rules, missing) =
+            report.quotas == nil
+            ? ("The quota rules", "quotas by prefix")
+            : ("Quota rules with --current-bytes or --soft-bytes", "these limits")
         return Finding(
-            .prefixQuota, .risk, "The quota rules are not enforced.",
-            evidence: ["The leader, \(leader.name), runs a release without quotas by prefix."],
+            .prefixQuota, .risk, "\(rules) are not enforced.",
+            evidence: ["The leader, \(leader.name), runs a release without \(missing)."],
             fix: "Upgrade all members.")
     }
 
@@ -32,13 +40,17 @@ extension Survey {
         guard let first = refusals.first ?? others.first else { return nil }
         let evidence =
             refusals.map {
-                let isBytes = $0.resource == QuotaResource.bytes.rawValue
+                let isBytes = $0.resource != QuotaResource.keys.rawValue
                 let size =
                     isBytes ? Units.size($0.requested) : Units.count(Int($0.requested), "new key")
                 return
                     "In the last minute, a write of \(size) was refused when \(Self.describe($0, "had"))."
             }
             + others.map { "\(Self.describe($0, "has"))." }
+        let cleanup =
+            first.resource == QuotaResource.bytes.rawValue
+            ? "compact the history, delete keys that are not needed, and compact again"
+            : "delete keys that are not needed"
         return Finding(
             .prefixQuota, .risk,
             refusals.isEmpty
@@ -46,16 +58,19 @@ extension Survey {
                 : "Writes to the prefix \(first.prefix) are refused by its quota.",
             evidence: Array(evidence.prefix(Self.listedPrefixesMax)),
             fix:
-                "Stop the client that fills it. Then compact the history, delete keys that are not needed, and compact "
-                + "again; or raise the limit with \"martlet quota set\". See \"Free a full prefix\" in Quotas.md."
+                "Stop the client that fills it. Then \(cleanup); or raise the limit with \"martlet quota set\". "
+                + "See \"Free a full prefix\" in Quotas.md."
         )
     }
 
     private static func describe(_ limit: QuotaReport.Limit, _ verb: String) -> String {
+        let sizes = "\(Units.size(limit.used)) of \(Units.size(limit.limit))"
         let amounts =
-            limit.resource == QuotaResource.bytes.rawValue
-            ? "\(Units.size(limit.used)) of \(Units.size(limit.limit))"
-            : "\(limit.used) of \(limit.limit) \(limit.resource)"
+            switch QuotaResource(rawValue: limit.resource) {
+            case .bytes: sizes
+            case .currentBytes: "\(sizes) in current values"
+            case .keys, nil: "\(limit.used) of \(limit.limit) \(limit.resource)"
+            }
         return
             "\(limit.prefix) \(verb) \(amounts) (\(Units.percent(limit.share)), rule \(limit.rule))"
     }

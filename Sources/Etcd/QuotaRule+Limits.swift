@@ -5,6 +5,7 @@
 /// What a rule limits.
 package enum QuotaResource: String, CaseIterable, Sendable {
     case bytes, keys
+    case currentBytes = "current_bytes"
 }
 
 /// What some puts would add to one account.
@@ -14,6 +15,8 @@ package struct QuotaDemand {
 
     package private(set) var bytes: Int64 = 0
     package private(set) var newKeys: Int64 = 0
+    /// The growth of the current values; one that shrinks earns no credit.
+    package private(set) var currentBytes: Int64 = 0
     /// Whether every put updates an existing key and adds little to its size.
     package private(set) var mayUseHeadroom = true
 
@@ -23,7 +26,17 @@ package struct QuotaDemand {
     package mutating func addPut(key: Int, value: Int, former: Int?) {
         bytes += QuotaRule.bytes(ofKey: key, value: value)
         if former == nil { newKeys += 1 }
+        currentBytes +=
+            former.map { Int64(max(0, value - $0)) } ?? QuotaRule.bytes(ofKey: key, value: value)
         if former.map({ value > $0 + Self.growthBytesMax }) ?? true { mayUseHeadroom = false }
+    }
+
+    package func amount(of resource: QuotaResource) -> Int64 {
+        switch resource {
+        case .bytes: bytes
+        case .keys: newKeys
+        case .currentBytes: currentBytes
+        }
     }
 }
 
@@ -41,7 +54,7 @@ extension QuotaRule {
     /// The key counts three times, because the key index and the index of leases store it too.
     package static func bytes(ofKey key: Int, value: Int) -> Int64 { Int64(3 * key + value + 64) }
 
-    /// Why the rule cannot be set; nil if it is valid.
+    /// Why the rule is malformed; nil if it is valid.
     package var fault: String? {
         guard (1...Self.prefixBytesMax).contains(prefix.count) else {
             return "the prefix must have 1 to \(Self.prefixBytesMax) bytes"
@@ -49,10 +62,36 @@ extension QuotaRule {
         guard !isPerChild || prefix.array.last == Self.slash else {
             return "the prefix of a rule for each child must end with \"/\""
         }
-        guard [bytesMax, keysMax].allSatisfy((0...Self.limitMax).contains) else {
+        let limits = [bytesMax, keysMax, currentBytesMax]
+        guard limits.allSatisfy((0...Self.limitMax).contains) else {
             return "a limit must be between 1 and \(Self.limitMax)"
         }
-        return bytesMax == 0 && keysMax == 0 ? "a rule needs a limit on bytes or on keys" : nil
+        return limits.max() == 0 ? "a rule needs a limit on bytes or on keys" : nil
+    }
+
+    /// Why the rule cannot be set; a stored rule stays valid even if no key fits it.
+    package var refusal: String? {
+        let minimum = Self.bytes(ofKey: prefix.count, value: 0)
+        return fault
+            ?? [bytesMax, currentBytesMax].first(where: (1..<minimum).contains).map {
+                "no key fits a size of \($0), because the smallest one counts as \(minimum) bytes: "
+                    + "add a unit, such as Mi or %"
+            }
+    }
+
+    /// Whether the rule has a kind of limit that 0.10.0 does not know.
+    package var isExtended: Bool { currentBytesMax > 0 || isSoft }
+
+    /// Whether soft limits apply; the other half of the quota is for headroom, and for the other prefixes.
+    package static func isStoreFilling(bytesInUse: Int64, quota: Int64?) -> Bool {
+        quota.map { bytesInUse > $0 / 2 } ?? false
+    }
+
+    /// The rule with only the limits that apply now.
+    package func inForce(isStoreFilling: Bool) -> QuotaRule {
+        var rule = self
+        if isSoft, !isStoreFilling { rule.bytesMax = 0 }
+        return rule
     }
 
     /// Whether setting one of the two rules replaces the other.
@@ -80,7 +119,12 @@ extension QuotaRule {
     package func usage(of resource: QuotaResource, in account: QuotaAccount)
         -> (used: Int64, limit: Int64)?
     {
-        let (used, limit) = resource == .bytes ? (account.bytes, bytesMax) : (account.keys, keysMax)
+        let (used, limit) =
+            switch resource {
+            case .bytes: (account.bytes, bytesMax)
+            case .keys: (account.keys, keysMax)
+            case .currentBytes: (account.currentBytes, currentBytesMax)
+            }
         return limit > 0 ? (used, limit) : nil
     }
 
@@ -90,25 +134,44 @@ extension QuotaRule {
             .map { Double($0.used) / Double($0.limit) }.max() ?? 0
     }
 
-    /// The baseline that an account gets at its next write.
-    package func baseline(of account: QuotaAccount) -> Int64 {
-        guard bytesMax > 0, account.bytes > bytesMax else { return bytesMax }
-        return account.baseline == 0 ? account.bytes : min(account.baseline, account.bytes)
+    /// The baseline that an account gets at its next write, for one of the limits on bytes.
+    package func baseline(of resource: QuotaResource, in account: QuotaAccount) -> Int64 {
+        guard let (used, limit) = usage(of: resource, in: account) else { return 0 }
+        guard used > limit else { return limit }
+        let former = resource == .bytes ? account.baseline : account.currentBaseline
+        return former == 0 ? used : min(former, used)
     }
 
     /// The usage at which updates are refused too.
     ///
     /// The headroom begins at the baseline, so that a prefix that was above the limit when the rule was set has it too.
-    package func headroomEnd(of account: QuotaAccount) -> Int64 {
-        max(bytesMax, baseline(of: account)) + bytesMax / 4
+    package func headroomEnd(of resource: QuotaResource, in account: QuotaAccount) -> Int64 {
+        guard let limit = usage(of: resource, in: account)?.limit else { return .max }
+        return resource == .keys
+            ? limit : max(limit, baseline(of: resource, in: account)) + limit / 4
     }
 
-    /// The limit that forbids one request's puts; nil if they are allowed.
+    /// The limit that forbids some puts; nil if they are allowed.
     ///
-    /// The last update may cross the end of the headroom, or a value larger than the headroom could never be updated.
-    package func exceededLimit(by demand: QuotaDemand, in account: QuotaAccount) -> QuotaResource? {
-        if keysMax > 0, demand.newKeys > 0, account.keys + demand.newKeys > keysMax { return .keys }
-        guard bytesMax > 0, account.bytes + demand.bytes > bytesMax else { return nil }
-        return demand.mayUseHeadroom && account.bytes < headroomEnd(of: account) ? nil : .bytes
+    /// - Parameter isOneRequest: one request may cross the end of the headroom, or a value larger than the headroom
+    ///   could never be updated.
+    package func exceededLimit(
+        by demand: QuotaDemand, in account: QuotaAccount, isOneRequest: Bool = true
+    ) -> QuotaResource? {
+        func exceeds(_ resource: QuotaResource, ignoring ignored: Int64 = 0) -> Bool {
+            guard let (counted, limit) = usage(of: resource, in: account) else { return false }
+            let (used, added) = (counted - ignored, demand.amount(of: resource))
+            guard added > 0, used + added > limit else { return false }
+            let end = headroomEnd(of: resource, in: account)
+            return !demand.mayUseHeadroom || (isOneRequest ? used >= end : used + added > end)
+        }
+        if exceeds(.keys) { return .keys }
+        if exceeds(.currentBytes) { return .currentBytes }
+        return exceeds(.bytes, ignoring: account.compactedBytes) ? .bytes : nil
     }
+}
+
+extension QuotaUsage {
+    /// The rule with only the limits that applied when the usage was read.
+    package var ruleInForce: QuotaRule { rule.inForce(isStoreFilling: isStoreFilling) }
 }

@@ -14,6 +14,7 @@ from cluster import wait_until
 from migration import martlet
 
 ROOT = b"/r/"
+RECOMMENDED = ("/registry/", "--each-child", "--current-bytes=256Mi", "--soft-bytes=25%")
 
 
 def quota(server, *arguments):
@@ -25,11 +26,12 @@ def no_space():
 
 
 def usage(server):
-    """The bytes and keys of each child of the only rule, once it is counted."""
+    """The bytes, keys and current bytes of each child of the only rule, once it is counted."""
     def counted():
         (rule,) = json.loads(quota(server, "list", "--format=json", "--lines=1000"))["rules"]
         return not rule["counting"] and rule
-    return {row["prefix"]: (row["bytes"], row["keys"]) for row in wait_until(counted, "the count")["usage"]}
+    return {row["prefix"]: (row["bytes"], row["keys"], row["current_bytes"])
+            for row in wait_until(counted, "the count")["usage"]}
 
 
 def expected_usage(client: Client, compacted: int = 1):
@@ -46,8 +48,11 @@ def expected_usage(client: Client, compacted: int = 1):
     sizes = Counter()
     for row in rows:
         sizes[child(row.key)] += 3 * len(row.key) + len(row.value) + 64
-    keys = Counter(child(row.key) for row in client.prefix(ROOT, keys_only=True).kvs)
-    return {prefix: (size, keys[prefix]) for prefix, size in sizes.items()}
+    keys, current = Counter(), Counter()
+    for row in client.prefix(ROOT).kvs:
+        keys[child(row.key)] += 1
+        current[child(row.key)] += 3 * len(row.key) + len(row.value) + 64
+    return {prefix: (size, keys[prefix], current[prefix]) for prefix, size in sizes.items()}
 
 
 def churn(client: Client, seed: int, rounds: int = 30) -> int:

@@ -28,6 +28,11 @@ def has_restart_checks(release: Path) -> bool:
     return "--can-stop" in result.stdout
 
 
+def quota_help(release: Path) -> str:
+    """The help of `martlet quota set`, which names the kinds of limits that the release has."""
+    return subprocess.run([release, "quota", "set", "--help"], capture_output=True, text=True, check=False).stdout
+
+
 def skip_if_reads_version_2(release: Path) -> None:
     if reads_version_2(release):
         pytest.skip("the older release reads storage format 2 and layout 2")

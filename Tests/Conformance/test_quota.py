@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import os
+import subprocess
 import urllib.request
 
 import pytest
@@ -17,8 +18,8 @@ from auth import READWRITE, ROOT_PASSWORD, guarded
 from client import Client, compare, op_delete, op_put, op_txn, prefix_end
 from cluster import Cluster, wait_until
 from migration import etcdutl, martlet, refused, restore_flags, serving
-from quotas import churn, expected_usage, no_space, quota, usage
-from releases import older_release
+from quotas import RECOMMENDED, churn, expected_usage, no_space, quota, usage
+from releases import older_release, quota_help
 from server import Server, binary
 from status import finding, status
 
@@ -78,7 +79,7 @@ def test_updates_get_bounded_headroom_and_a_compaction_frees_the_history(node):
     with no_space():
         client.put(b"/r/hot", ignore_value=True)
     client.compact(client.revision(), physical=True)
-    assert usage(server) == {"/r/": (10_082, 1)}
+    assert usage(server) == {"/r/": (10_082, 1, 10_082)}
     client.put(b"/r/new", VALUE)
 
 
@@ -94,7 +95,7 @@ def test_a_prefix_that_is_far_above_a_new_rule_can_be_cleaned_up(node):
     assert write_until_refused(lambda number: client.put(b"/r/%d" % number, VALUE)) == 2
     assert client.delete(b"/r/", prefix_end(b"/r/")).deleted == 40
     client.compact(client.put(b"/other").header.revision, physical=True)
-    assert usage(server) == {"/r/": (0, 0)}
+    assert usage(server) == {"/r/": (0, 0, 0)}
 
 
 def test_the_compaction_of_a_full_prefix_does_not_wait_for_a_snapshot():
@@ -114,6 +115,69 @@ def test_the_compaction_of_a_full_prefix_does_not_wait_for_a_snapshot():
             client.put(b"/r/new", VALUE)
 
 
+def test_a_limit_on_current_values_ignores_history_and_a_deletion_frees_it_at_once(node):
+    server, client = node
+    at = f"--endpoints={server.url}"
+    quota(server, "set", "/r/", "--each-child", "--current-bytes=100kB")
+    assert write_until_refused(lambda number: client.put(b"/r/a/%d" % number, VALUE)) == 9
+    finding("prefix-quota", at, saying="91 kB of 100 kB in current values")
+    assert 'prefix="/r/a/",resource="current_bytes",rule="/r/*"} 0.90' in fetch(server, "/metrics")
+    with no_space():
+        client.put(b"/r/a/0", VALUE * 2)
+    for _ in range(30):
+        point = client.put(b"/r/a/0", VALUE).header.revision
+    client.delete(b"/r/a/0")
+    client.put(b"/r/a/9", VALUE)
+    refused("undo", "/r/a/0", f"--to={point}", "--yes", at, saying="would have 101 kB in current values")
+
+
+def test_current_values_above_a_new_rule_have_bounded_headroom_also_after_a_restart(node):
+    server, client = node
+    client.put(b"/r/a", VALUE * 10)
+    quota(server, "set", "/r/", "--current-bytes=20kB")
+    assert write_until_refused(lambda number: client.put(b"/r/a", VALUE * 10 + b"x" * 1000 * (number + 1))) == 5
+    client.compact(client.revision(), physical=True)
+    server.stop()
+    with Client(server.start().endpoint) as client:
+        with no_space():
+            client.put(b"/r/a", VALUE * 10 + b"x" * 5001)
+        client.put(b"/r/a", VALUE * 10 + b"y" * 5000)
+
+
+def test_the_recommended_rule_limits_history_only_while_the_store_is_filling():
+    with serving(flags=("--quota-backend-bytes=4000000",)) as (server, client):
+        at = f"--endpoints={server.url}"
+        quota(server, "set", *RECOMMENDED)
+        for _ in range(15):
+            client.put(b"/registry/pods/hot", os.urandom(100_000))
+        client.put(b"/registry/pods/new")
+        assert "1.5 MB of 1.0 MB (soft)" in quota(server, "list")
+        assert "prefix-quota" not in [each["id"] for each in status(at)["findings"]]
+
+        write_until_refused(lambda _: client.put(b"/registry/pods/hot", os.urandom(100_000)))
+        assert 2_200_000 < client.status().dbSizeInUse < 2_600_000
+        assert 'prefix="/registry/pods/",resource="bytes"' in fetch(server, "/metrics")
+        client.put(b"/registry/leases/node", VALUE)
+        client.compact(client.revision())
+        client.put(b"/registry/pods/newer")
+
+
+def test_a_rule_that_matches_nothing_or_is_already_exceeded_gets_a_warning(node):
+    server, client = node
+
+    def warnings(*arguments):
+        return martlet("quota", "set", *arguments, f"--endpoints={server.url}").stderr
+
+    for key in (b"/r/a/1", b"/r/a/2", b"/r/b/1"):
+        client.put(key, VALUE)
+    assert 'no key begins with "/q/"' in warnings("/q/", "--keys=1")
+    assert "not a wildcard" in warnings("/r/a*", "--keys=1")
+    for limit in ("--keys=2", "--bytes=15k", "--current-bytes=15k"):
+        (line,) = warnings("/r/*", limit).splitlines()
+        assert "/r/a/ is already at or above" in line
+    assert warnings("/r/*", "--keys=3", "--soft-bytes=15k") == ""
+
+
 def test_one_request_cannot_move_the_headroom(node):
     server, client = node
     quota(server, "set", "/r/", "--bytes=100kB")
@@ -127,7 +191,7 @@ def test_a_transaction_fails_whole_and_only_for_the_path_that_it_takes(node):
     server, client = node
     quota(server, "set", "/r/", "--keys=3")
     quota(server, "set", "/r/a/", "--keys=1")
-    quota(server, "set", "c", "--bytes=1")
+    quota(server, "set", "c", "--bytes=67")
     client.put(b"/r/a/1")
     before = client.put(b"/r/b").header.revision
     for puts in ([op_put(b"/r/a/2")], [op_put(b"/r/c"), op_txn(success=[op_put(b"/r/d")])]):
@@ -141,8 +205,10 @@ def test_a_transaction_fails_whole_and_only_for_the_path_that_it_takes(node):
 
 
 @pytest.mark.parametrize("arguments, saying", [
-    (["/r/"], "--bytes, --keys or both"), (["", "--keys=1"], "the prefix must have"),
+    (["/r/"], "give a limit"), (["", "--keys=1"], "the prefix must have"),
     (["/r", "--each-child", "--keys=1"], "must end with"), (["/r/", "--keys=0"], "whole number"),
+    (["/r/", "--bytes=25"], "no key fits"), (["/r/", "--current-bytes=72"], "counts as 73 bytes"),
+    (["/r/", "--bytes=1M", "--soft-bytes=1M"], "either"), (["/r/", "--soft-bytes=x"], "--soft-bytes: .* not valid"),
     (["/r/", "--bytes=2 bananas"], "not valid"), (["/r/", "--bytes=150%"], "not valid")])
 def test_an_invalid_rule_is_refused_with_its_cause(server, arguments, saying):
     refused("quota", "set", *arguments, f"--endpoints={server.endpoint}", saying=saying, status=2)
@@ -154,7 +220,8 @@ def test_sizes_and_the_role_root():
         for words in (["list"], ["set", "/r/", "--keys=1"], ["remove", "/r/"]):
             refused("quota", *words, f"--endpoints={server.url}", "--user=app:app-secret", saying="role root")
         root = f"--user=root:{ROOT_PASSWORD}"
-        for text, size in {"25%": 10**6, "1.5Gi": 3 << 29, "2 mb": 2 * 10**6, "3KiB": 3072, "77": 77}.items():
+        for text, size in {"25%": 10**6, "1.5Gi": 3 << 29, "512Mi": 512 << 20,
+                           "2 mb": 2 * 10**6, "3KiB": 3072, "77": 77}.items():
             quota(server, "set", "/r/", f"--bytes={text}", root)
             assert json.loads(quota(server, "list", "--format=json", root))["rules"][0]["bytes_limit"] == size
         refused("quota", "remove", "/r/*", f"--endpoints={server.url}", root, saying="omit --each-child")
@@ -193,10 +260,11 @@ def test_usage_is_exact_through_leader_changes_and_compaction():
             cluster.wait_agreed(cluster.members)
 
 
-@pytest.mark.parametrize("kind", ["etcd", "sqlite"])
-def test_a_snapshot_keeps_the_rules_and_etcd_still_restores_it(kind, tmp_path):
+@pytest.mark.parametrize("kind, limit", [
+    ("etcd", "--keys=1000"), ("etcd", "--current-bytes=1Gi"), ("sqlite", "--current-bytes=1Gi")])
+def test_a_snapshot_keeps_the_rules_and_etcd_still_restores_it(kind, limit, tmp_path):
     with serving(flags=(f"--martlet-snapshot-format={kind}",)) as (server, client):
-        quota(server, "set", "/r/", "--each-child", "--keys=1000")
+        quota(server, "set", "/r/", "--each-child", limit)
         churn(client, 1)
         (tmp_path / "file").write_bytes(b"".join(part.blob for part in client.snapshot()))
     with Server(start=False) as copy:
@@ -249,6 +317,8 @@ def test_a_standby_counts_its_source_and_refuses_only_after_its_promotion():
 @pytest.mark.slow
 @pytest.mark.cluster
 def test_an_older_leader_ignores_the_rules_and_cannot_make_the_counts_wrong():
+    if "--each-child" in quota_help(older_release()):
+        pytest.skip("the older release has quota rules")
     with Cluster(3) as cluster:
         old, new, _ = cluster.members
         quota(new, "set", "/r/", "--each-child", "--keys=1000")
@@ -275,4 +345,51 @@ def test_an_older_leader_ignores_the_rules_and_cannot_make_the_counts_wrong():
                 client.compact(compacted := churn(client, 3), physical=True)
         with cluster.connect(new) as client:
             assert expected_usage(client, compacted) == usage(new)
+        cluster.check_same()
+
+
+@pytest.mark.slow
+@pytest.mark.cluster
+def test_a_release_without_current_bytes_enforces_its_own_rules_and_preserves_the_others(tmp_path):
+    if "--each-child" not in (text := quota_help(older_release())) or "--current-bytes" in text:
+        pytest.skip("the older release is not 0.10.0")
+    with Cluster(3) as cluster:
+        old, new, _ = cluster.members
+        old.stop()
+        old.executable = older_release()
+        old.start()
+        cluster.wait_agreed(cluster.members)
+        client, at = cluster.client(new), f"--endpoints={new.url}"
+
+        def churn_and_return(seed):
+            client.compact(compacted := churn(client, seed), physical=True)
+            cluster.hand_over(new)
+            assert expected_usage(client, compacted) == usage(new)
+
+        cluster.hand_over(new)
+        quota(new, "set", "/r/*", "--keys=1000")
+        churn_and_return(1)
+        cluster.hand_over(old)
+        refused("quota", "set", "/r/*", "--current-bytes=1Gi", "--keys=5", at, saying="does not know")
+        churn_and_return(2)
+
+        refused("quota", "set", "/r/*", "--soft-bytes=1k", f"--endpoints={old.url}", saying="upgrade all members")
+        quota(new, "set", "/r/*", "--current-bytes=1Gi", "--soft-bytes=1k")
+        quota(new, "set", "/s/", "--keys=1")
+        (tmp_path / "file").write_bytes(b"".join(part.blob for part in client.snapshot()))
+        subprocess.run([older_release(), "snapshot", "restore", tmp_path / "file", f"--data-dir={tmp_path}/d"],
+                       check=True)
+        cluster.hand_over(old)
+        finding("prefix-quota", at, saying="--soft-bytes are not enforced")
+        assert list(usage(new)) == ["/s/"]
+        assert write_until_refused(lambda number: client.put(b"/s/%d" % number)) == 1
+        finding("prefix-quota", at, saying="/s/ are refused")
+        quota(new, "remove", "/s/")
+        churn_and_return(3)
+        assert "(soft)" in quota(new, "list")
+
+        cluster.hand_over(old)
+        quota(new, "set", "/r/*", "--keys=1000")
+        churn_and_return(4)
+        assert "(soft)" not in quota(new, "list")
         cluster.check_same()

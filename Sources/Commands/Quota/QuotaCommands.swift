@@ -21,15 +21,20 @@ enum QuotaCommands {
                 usage: "quota set PREFIX", purpose: "limit the bytes or keys under a prefix",
                 summary: """
                     Limits the keys under PREFIX, on a running cluster. A write that would exceed a limit fails with
-                    "database space exceeded", and other prefixes are not affected. Bytes include the history until it
-                    is compacted. Setting a rule again replaces both of its limits.
+                    "database space exceeded", and other prefixes are not affected. Setting a rule again replaces all
+                    of its limits. A size is written as 500MB, 512Mi, or 25% of the present --quota-backend-bytes.
                     \(connecting)
                     """,
                 fileCount: 1,
                 flags: [
                     CommandFlag(
+                        "current-bytes", default: "", "Maximum size of the current values."),
+                    CommandFlag(
                         "bytes", default: "",
-                        "Maximum size, such as 500MB, 2GiB, or 25% of the present --quota-backend-bytes."
+                        "Maximum size of the current values and the history that is not compacted."),
+                    CommandFlag(
+                        "soft-bytes", default: "",
+                        "Like --bytes, but applies only while the store uses more than half of its quota."
                     ),
                     CommandFlag("keys", default: "", "Maximum number of keys."), eachChild,
                 ] + EndpointFlags.all),
@@ -64,26 +69,32 @@ enum QuotaCommands {
 
     private static func set(_ flags: CommandFlags) throws(CommandError) {
         var rule = try scope(flags)
-        let size = flags.isGiven("bytes") ? try QuotaSize(flags.text("bytes")) : nil
-        guard size != nil || flags.isGiven("keys") else {
-            throw .usage("give --bytes, --keys or both")
+        rule.isSoft = flags.isGiven("soft-bytes")
+        guard !rule.isSoft || !flags.isGiven("bytes") else {
+            throw .usage("give either --bytes or --soft-bytes")
+        }
+        let size = try QuotaSize(rule.isSoft ? "soft-bytes" : "bytes", in: flags)
+        let currentSize = try QuotaSize("current-bytes", in: flags)
+        guard size != nil || currentSize != nil || flags.isGiven("keys") else {
+            throw .usage("give a limit: --current-bytes, --bytes, --soft-bytes or --keys")
         }
         if flags.isGiven("keys") {
             rule.keysMax = try flags.integer("keys", in: 1...QuotaRule.limitMax)
         }
         let client = try QuotaClient(flags)
-        if let size { rule.bytesMax = try size.bytes(ofStore: client.call(.empty).storeQuotaBytes) }
-        if let fault = rule.fault { throw .usage(fault) }
+        if size != nil || currentSize != nil {
+            let quota = try client.call(.empty).storeQuotaBytes
+            rule.bytesMax = try size?.bytes(ofStore: quota) ?? 0
+            rule.currentBytesMax = try currentSize?.bytes(ofStore: quota) ?? 0
+        }
+        if let refusal = rule.refusal { throw .usage(refusal) }
         var request = QuotaRequest.with {
-            ($0.action, $0.rule, $0.accountsMax) = (.set, rule, childrenShown)
+            $0.action = rule.isExtended ? .setExtended : .set
+            ($0.rule, $0.accountsMax) = (rule, childrenShown)
         }
         var response = try client.call(request)
         guard response.refusal.isEmpty else { throw .refused(RowText.line(response.refusal)) }
-        if response.storeQuotaBytes > 0, rule.bytesMax >= response.storeQuotaBytes {
-            Console.warn(
-                "martlet: this limit does not protect the store, whose quota is \(Units.size(response.storeQuotaBytes))"
-            )
-        }
+        warnIfIneffective(rule, response)
         func usage() -> [QuotaUsage] { response.usage.filter { $0.rule.hasScope(of: rule) } }
         request.action = .list
         for _ in 0..<pollsMax where usage().contains(where: \.isCounting) {
@@ -91,6 +102,35 @@ enum QuotaCommands {
             response = try client.call(request)
         }
         Console.printLine(QuotaListing(usage()).lines().joined(separator: "\n"))
+        usage().forEach(warnIfExceeded)
+    }
+
+    private static func warnIfIneffective(_ rule: QuotaRule, _ response: QuotaResponse) {
+        let quota = response.storeQuotaBytes
+        if quota > 0, (rule.bytesMax > 0 ? rule.bytesMax : rule.currentBytesMax) >= quota {
+            Console.warn(
+                "martlet: this limit does not protect the store, whose quota is \(Units.size(quota))"
+            )
+        }
+        if quota == 0, rule.isSoft {
+            Console.warn("martlet: --soft-bytes has no effect, because the store has no quota")
+        }
+        guard response.matchesNothing else { return }
+        let prefix = rule.prefix.readableText
+        Console.warn(
+            "martlet: the rule limits nothing yet, because no key begins with \"\(prefix)\""
+                + (prefix.contains { $0 == "*" } ? "; a \"*\" in a prefix is not a wildcard" : ""))
+    }
+
+    private static func warnIfExceeded(_ usage: QuotaUsage) {
+        if usage.isCounting {
+            Console.warn("martlet: it is not yet known whether the rule is already exceeded")
+        }
+        for account in usage.accounts where usage.ruleInForce.share(of: account) >= 1 {
+            Console.warn(
+                "martlet: \(account.prefix.readableText) is already at or above a limit of this rule, "
+                    + "so its new keys are refused")
+        }
     }
 
     private static func list(_ flags: CommandFlags) throws(CommandError) {

@@ -1,4 +1,4 @@
-// QuotaSize.swift: the value of `martlet quota set --bytes`.
+// QuotaSize.swift: a size in a flag of `martlet quota set`.
 // Belongs here: its units. Never here: other flags (QuotaCommands.swift).
 
 internal import Etcd
@@ -11,10 +11,15 @@ struct QuotaSize {
         "ki": 0x1p10, "mi": 0x1p20, "gi": 0x1p30, "ti": 0x1p40,
     ]
 
+    private let flag: String
     private let amount: Double
     private let isPercentage: Bool
 
-    init(_ text: String) throws(CommandError) {
+    /// Returns nil if the flag is not given.
+    init?(_ flag: String, in flags: CommandFlags) throws(CommandError) {
+        guard flags.isGiven(flag) else { return nil }
+        self.flag = flag
+        let text = flags.text(flag)
         let digits = text.prefix { $0.isASCII && $0.isNumber || $0 == "." }
         var unit = text.dropFirst(digits.count).drop { $0 == " " }.lowercased()
         if unit.count > 1, unit.hasSuffix("b") { unit.removeLast() }
@@ -25,14 +30,14 @@ struct QuotaSize {
                 ? amount > 0 && amount <= 100 : (1...Double(QuotaRule.limitMax)).contains(amount)
         else {
             throw .usage(
-                "--bytes: \"\(RowText.line(text))\" is not valid: expected a size such as 500MB or 2GiB, or a "
+                "--\(flag): \"\(RowText.line(text))\" is not valid: expected a size such as 500MB or 512Mi, or a "
                     + "percentage up to 100%")
         }
     }
 
     func bytes(ofStore quota: Int64) throws(CommandError) -> Int64 {
         guard isPercentage else { return Int64(amount) }
-        guard quota > 0 else { throw .refused("--bytes: the store has no quota, so give a size") }
+        guard quota > 0 else { throw .refused("--\(flag): the store has no quota, so give a size") }
         return Int64(min(max(1, Double(quota) * amount / 100), Double(QuotaRule.limitMax)))
     }
 }

@@ -24,11 +24,11 @@ enum UndoQuota {
                     $0.keys = Array(prefixes.prefix(accountsPerRequestMax))
                 }
                 prefixes = prefixes.dropFirst(accountsPerRequestMax)
-                for account in try usage(request, cluster).first(where: { $0.rule == rule })?
-                    .accounts ?? []
-                {
+                guard let found = try usage(request, cluster).first(where: { $0.rule == rule })
+                else { continue }
+                for account in found.accounts {
                     guard let demand = demands[account.prefix],
-                        let excess = excess(demand, account, rule)
+                        let excess = excess(demand, account, found.ruleInForce)
                     else { continue }
                     return
                         "the undo would not fit the quota rule \(rule.scopeText): \(account.prefix.readableText) "
@@ -61,17 +61,13 @@ enum UndoQuota {
     private static func excess(_ demand: QuotaDemand, _ account: QuotaAccount, _ rule: QuotaRule)
         -> String?
     {
-        let (bytes, exceeded) = (
-            account.bytes + demand.bytes, rule.exceededLimit(by: demand, in: account)
-        )
-        if exceeded == .keys {
-            return "would have \(account.keys + demand.newKeys) keys, and may have \(rule.keysMax)"
-        }
-        // The undo sends many requests, and only one could cross the end of the headroom.
-        guard exceeded != nil || rule.bytesMax > 0 && bytes > rule.headroomEnd(of: account) else {
-            return nil
-        }
-        return "would have \(Units.size(bytes)), and may have \(Units.size(rule.bytesMax))"
+        guard let resource = rule.exceededLimit(by: demand, in: account, isOneRequest: false),
+            let (used, limit) = rule.usage(of: resource, in: account)
+        else { return nil }
+        let total = used + demand.amount(of: resource)
+        guard resource != .keys else { return "would have \(total) keys, and may have \(limit)" }
+        let kind = resource == .currentBytes ? " in current values" : ""
+        return "would have \(Units.size(total))\(kind), and may have \(Units.size(limit))"
     }
 
     private static func usage(_ request: QuotaRequest, _ cluster: ClusterClient)

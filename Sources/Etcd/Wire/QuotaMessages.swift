@@ -8,6 +8,9 @@ package struct QuotaRule: FieldMessage, Hashable {
     package var isPerChild = false
     package var bytesMax: Int64 = 0
     package var keysMax: Int64 = 0
+    package var currentBytesMax: Int64 = 0
+    /// Whether `bytesMax` applies only while the store is filling.
+    package var isSoft = false
 
     package static var empty: Self { Self() }
 
@@ -17,6 +20,8 @@ package struct QuotaRule: FieldMessage, Hashable {
         try fields.field(2, &isPerChild)
         try fields.field(3, &bytesMax)
         try fields.field(4, &keysMax)
+        try fields.field(5, &currentBytesMax)
+        try fields.field(6, &isSoft)
     }
 }
 
@@ -29,6 +34,12 @@ package struct QuotaAccount: FieldMessage, Hashable {
     package var keys: Int64 = 0
     /// Where the headroom begins: the limit, or the minimum of `bytes` if it was above the limit from the start.
     package var baseline: Int64 = 0
+    /// The part of `bytes` that belongs to the current versions of the keys that exist now.
+    package var currentBytes: Int64 = 0
+    /// Like `baseline`, for `currentBytes`.
+    package var currentBaseline: Int64 = 0
+    /// An upper bound on the part of `bytes` that is compacted but not yet removed; it is never stored.
+    package var compactedBytes: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -38,6 +49,9 @@ package struct QuotaAccount: FieldMessage, Hashable {
         try fields.field(2, &bytes)
         try fields.field(3, &keys)
         try fields.field(4, &baseline)
+        try fields.field(5, &currentBytes)
+        try fields.field(6, &currentBaseline)
+        try fields.field(7, &compactedBytes)
     }
 }
 
@@ -47,6 +61,10 @@ package struct QuotaUsage: FieldMessage, Hashable {
     /// Whether the existing keys are still being counted; the rule then lists no accounts.
     package var isCounting = false
     package var accounts: [QuotaAccount] = []
+    /// Whether soft limits apply now.
+    package var isStoreFilling = false
+    /// False if the accounts come from 0.10.0, which does not count current bytes.
+    package var hasCurrentBytes = false
 
     package static var empty: Self { Self() }
 
@@ -55,6 +73,8 @@ package struct QuotaUsage: FieldMessage, Hashable {
         try fields.field(1, &rule)
         try fields.field(2, &isCounting)
         try fields.field(3, &accounts)
+        try fields.field(4, &isStoreFilling)
+        try fields.field(5, &hasCurrentBytes)
     }
 }
 
@@ -72,6 +92,8 @@ package struct QuotaRequest: FieldMessage, Hashable {
         package static let set = Action(rawValue: 1)
         /// Removes the rule with the same scope, if there is one.
         package static let remove = Action(rawValue: 2)
+        /// Like `set`, for an extended rule, which 0.10.0 must refuse instead of dropping some of its fields.
+        package static let setExtended = Action(rawValue: 3)
     }
 
     package var action = Action.list
@@ -99,6 +121,8 @@ package struct QuotaResponse: FieldMessage, Hashable {
     package var storeQuotaBytes: Int64 = 0
     /// Why the rule was not set; empty if it was.
     package var refusal = ""
+    /// Whether the store has no key under the prefix of the rule that was set.
+    package var matchesNothing = false
 
     package static var empty: Self { Self() }
 
@@ -107,5 +131,6 @@ package struct QuotaResponse: FieldMessage, Hashable {
         try fields.field(1, &usage)
         try fields.field(2, &storeQuotaBytes)
         try fields.field(3, &refusal)
+        try fields.field(4, &matchesNothing)
     }
 }

@@ -30,12 +30,16 @@ extension Executor {
             switch request.action {
             case .list: break
             case .remove: try quotas.remove(rule)
-            case .set:
+            case .setExtended where !rule.isExtended:
+                response.refusal =
+                    "this endpoint's release does not know these limits: upgrade all members first"
+            case .set, .setExtended:
                 let others = quotas.accounts.rules.count { !$0.limits.hasScope(of: rule) }
                 response.refusal =
                     others < QuotaRule.countMax
-                    ? rule.fault ?? "" : "there are already \(QuotaRule.countMax) rules"
+                    ? rule.refusal ?? "" : "there are already \(QuotaRule.countMax) rules"
                 if response.refusal.isEmpty { try quotas.set(rule) }
+                response.matchesNothing = try !quotas.changes.hasKey(under: rule.prefix.array)
             default: response.refusal = "the leader's release does not know this action"
             }
             if request.action != .list, response.refusal.isEmpty {
@@ -43,22 +47,33 @@ extension Executor {
             }
             response.usage =
                 try request.keys.isEmpty
-                ? quotas.fullest(Int(request.accountsMax)) : quotas.usage(of: request.keys)
+                ? quotas.fullest(Int(request.accountsMax), isStoreFilling: isStoreFilling)
+                : quotas.usage(of: request.keys, isStoreFilling: isStoreFilling)
         }
         noteChanges(response.usage.reduce(0) { $0 + $1.accounts.count })
         return response.encoded()
     }
 
-    /// Whether a prefix had no headroom left in the last minute, so that even its cleanup waits for compaction.
+    private var isStoreFilling: Bool {
+        QuotaRule.isStoreFilling(
+            bytesInUse: batch.bytesInUse, quota: settings.quotaBytes.map(QuotaThresholds.configured)
+        )
+    }
+
+    /// Whether a prefix had no headroom left in the last minute, so that its history should be removed soon.
     func hasFullPrefix(at now: Tick) -> Bool {
         lastFullPrefix.map { now.since($0) < 60_000 } ?? false
     }
 
-    /// Counts a new put or deletion.
-    func countForRules(_ key: Bytes, valueBytes: Int, keys: Int64, at revision: PackedRevision)
+    /// Counts a new put, or a deletion if `valueBytes` is nil.
+    func countForRules(
+        _ key: Bytes, valueBytes: Int?, at revision: PackedRevision, replacing former: KeyRecord?
+    )
         throws(StorageError)
     {
-        noteAccounts(loaded: try quotas.add(key, valueBytes: valueBytes, keys: keys, at: revision))
+        noteAccounts(
+            loaded: try quotas.add(
+                key, valueBytes: valueBytes, at: revision, replacing: former, compacted: compacted))
     }
 
     /// Adds the time for loading and storing accounts to the batch's work and the request's allowance.
@@ -97,8 +112,8 @@ extension Executor {
         defer { noteAccounts(loaded: quotas.accounts.cachedCount - cachedCount) }
         var isClear = true
         for put in puts {
-            try forEachAccount(of: put) { rule, account in
-                if put.ignoreValue || rule.exceededLimit(by: bound, in: account.usage) != nil {
+            try forEachAccount(of: put) { limits, account, _ in
+                if put.ignoreValue || limits.exceededLimit(by: bound, in: account.usage) != nil {
                     isClear = false
                 }
             }
@@ -106,7 +121,9 @@ extension Executor {
         guard !isClear, let refusal = try refusal(of: puts) else { return }
         quotaEvent = .quotaRuleReached(refusal)
         let account = refusal.account
-        if refusal.resource == .bytes, account.bytes >= refusal.rule.headroomEnd(of: account) {
+        if refusal.resource == .bytes,
+            account.bytes >= refusal.rule.headroomEnd(of: .bytes, in: account)
+        {
             lastFullPrefix = now
         }
         throw .refused(.noSpace)
@@ -124,27 +141,33 @@ extension Executor {
                 }
             }
             let value = put.ignoreValue ? former ?? 0 : put.value.count
-            try forEachAccount(of: put) { _, account in
+            try forEachAccount(of: put) { _, account, _ in
                 demands[ObjectIdentifier(account), default: QuotaDemand()]
                     .addPut(key: put.key.count, value: value, former: former)
             }
         }
         var refusal: QuotaRefusal?
         for put in puts where refusal == nil {
-            try forEachAccount(of: put) { rule, account in
-                guard refusal == nil, let demand = demands[ObjectIdentifier(account)],
-                    let resource = rule.exceededLimit(by: demand, in: account.usage)
-                else { return }
-                refusal = QuotaRefusal(
-                    rule: rule, account: account.usage, resource: resource,
-                    requested: resource == .bytes ? demand.bytes : demand.newKeys)
+            try forEachAccount(of: put) { (limits, account, rule) throws(StorageError) in
+                guard refusal == nil, let demand = demands[ObjectIdentifier(account)] else {
+                    return
+                }
+                let usage = try quotas.usage(of: account, in: rule)
+                refusal = limits.exceededLimit(by: demand, in: usage).map {
+                    QuotaRefusal(
+                        rule: limits, account: usage, resource: $0, requested: demand.amount(of: $0)
+                    )
+                }
             }
         }
         return refusal
     }
 
-    /// Calls `body` for each rule that limits a put, after updating the account's baseline.
-    private func forEachAccount(of put: PutRequest, _ body: (QuotaRule, CachedAccount) -> Void)
+    /// Calls `body` with the limits in force of each rule that covers a put, after updating the account's baselines.
+    private func forEachAccount(
+        of put: PutRequest,
+        _ body: (QuotaRule, CachedAccount, CountedRule) throws(StorageError) -> Void
+    )
         throws(RequestFailure)
     {
         guard !put.isCompactionMark else { return }
@@ -154,15 +177,20 @@ extension Executor {
                 while let rule = next {
                     next = rule.outer
                     let account = try quotas.accounts.account(of: key, in: rule)
-                    var limits = rule.limits
+                    var limits = rule.limits.inForce(isStoreFilling: isStoreFilling)
                     // A partial count of bytes is a lower bound, which can refuse a write but gives no baseline. A
-                    // partial count of keys may include deleted ones.
-                    if !rule.isCounted { limits.keysMax = 0 }
-                    let baseline = rule.isCounted ? limits.baseline(of: account.usage) : 0
-                    if baseline != account.usage.baseline {
-                        quotas.accounts.change(account) { $0.baseline = baseline }
+                    // partial count of keys or current bytes may include deleted keys.
+                    if !rule.isCounted { (limits.keysMax, limits.currentBytesMax) = (0, 0) }
+                    let baselines = (
+                        rule.isCounted ? limits.baseline(of: .bytes, in: account.usage) : 0,
+                        limits.baseline(of: .currentBytes, in: account.usage)
+                    )
+                    if baselines != (account.usage.baseline, account.usage.currentBaseline) {
+                        quotas.accounts.change(account) {
+                            ($0.baseline, $0.currentBaseline) = baselines
+                        }
                     }
-                    body(limits, account)
+                    try body(limits, account, rule)
                 }
             }
         }

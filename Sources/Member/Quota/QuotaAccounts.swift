@@ -21,12 +21,17 @@ final class CountedRule {
     }
 
     var isCounted: Bool { gap.isEmpty }
+
+    /// The ID of the rows with a rule's current bytes; 0.10.0 could not write to a table with another column.
+    static func currentID(of id: Int64) -> Int64 { id + 1 << 32 }
 }
 
 final class CachedAccount {
     let ruleID: Int64
     fileprivate(set) var usage: QuotaAccount
     fileprivate var isDirty = false
+    /// The history that has arisen since the compaction at `revision` began, and while this account was cached.
+    var newHistory: (revision: Int64, bytes: Int64) = (0, 0)
 
     fileprivate init(ruleID: Int64, usage: QuotaAccount) {
         (self.ruleID, self.usage) = (ruleID, usage)
@@ -35,8 +40,8 @@ final class CachedAccount {
 
 /// The rules and their accounts on one connection.
 final class QuotaAccounts {
-    /// Storing this many accounts takes about 30 ms.
-    private static let cachedMax = 2048
+    /// Each account has two rows, and storing 2,048 rows takes about 30 ms.
+    private static let cachedMax = 1024
 
     let table: QuotaTable
     /// Ordered by prefix.
@@ -54,10 +59,7 @@ final class QuotaAccounts {
     var isCacheFull: Bool { cachedCount >= Self.cachedMax }
 
     func setRules(_ unordered: [CountedRule]) {
-        rules = unordered.sorted {
-            ($0.limits.prefix, $0.limits.isPerChild ? 1 : 0)
-                < ($1.limits.prefix, $1.limits.isPerChild ? 1 : 0)
-        }
+        rules = unordered.sorted { $0.limits.precedes($1.limits) }
         index = PrefixIndex(rules.map(\.limits.prefix))
         for (position, rule) in rules.enumerated() {
             rule.outer = index.outer(of: position).map { rules[$0] }
@@ -87,6 +89,8 @@ final class QuotaAccounts {
         } else {
             var usage = QuotaAccount.with { $0.prefix = prefix }
             (usage.bytes, usage.keys, usage.baseline) = try table.usage(rule: rule.id, prefix: name)
+            (usage.currentBytes, _, usage.currentBaseline) = try table.usage(
+                rule: CountedRule.currentID(of: rule.id), prefix: name)
             account = CachedAccount(ruleID: rule.id, usage: usage)
             rule.accounts[prefix] = account
             cachedCount += 1
@@ -105,7 +109,11 @@ final class QuotaAccounts {
     /// The prefixes among which a rule's fullest accounts are, possibly with duplicates.
     func candidates(for rule: CountedRule, count: Int) throws(StorageError) -> [Bytes] {
         guard rule.limits.isPerChild else { return [rule.limits.prefix] }
-        return try table.largest(rule: rule.id, count: count).map { Bytes($0) }
+        var stored = try table.largest(rule: rule.id, count: count)
+        if rule.limits.currentBytesMax > 0 {
+            stored += try table.largest(rule: CountedRule.currentID(of: rule.id), count: count)
+        }
+        return stored.map { Bytes($0) }
             + dirty.filter { $0.ruleID == rule.id }.map(\.usage.prefix)
     }
 
@@ -116,6 +124,9 @@ final class QuotaAccounts {
             try usage.prefix.withUnsafeBytes { (prefix) throws(StorageError) in
                 try table.set(
                     (usage.bytes, usage.keys, usage.baseline), rule: account.ruleID, prefix: prefix)
+                try table.set(
+                    (usage.currentBytes, 0, usage.currentBaseline),
+                    rule: CountedRule.currentID(of: account.ruleID), prefix: prefix)
             }
             account.isDirty = false
         }

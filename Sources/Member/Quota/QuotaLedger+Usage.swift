@@ -9,37 +9,43 @@ extension QuotaLedger {
     private static let listedMax = 2000
 
     /// Each rule with its fullest accounts.
-    func fullest(_ wanted: Int) throws(StorageError) -> [QuotaUsage] {
+    func fullest(_ wanted: Int, isStoreFilling: Bool = false) throws(StorageError) -> [QuotaUsage] {
         let perChild = accounts.rules.count(where: \.limits.isPerChild)
         let count = min(max(wanted, 1), Self.listedMax / max(perChild, 1))
-        return try usage(count: count) { (rule) throws(StorageError) in
+        return try usage(count: count, isStoreFilling) { (rule) throws(StorageError) in
             try accounts.candidates(for: rule, count: count)
         }
     }
 
     /// Each rule with the accounts of those keys that it covers.
-    func usage(of keys: [Bytes]) throws(StorageError) -> [QuotaUsage] {
-        try usage(count: .max) { rule in
+    func usage(of keys: [Bytes], isStoreFilling: Bool) throws(StorageError) -> [QuotaUsage] {
+        try usage(count: .max, isStoreFilling) { rule in
             keys.prefix(Self.listedMax).filter { $0.withUnsafeBytes(rule.limits.covers) }
         }
     }
 
-    private func usage(count: Int, keys: (CountedRule) throws(StorageError) -> [Bytes])
+    private func usage(
+        count: Int, _ isStoreFilling: Bool, keys: (CountedRule) throws(StorageError) -> [Bytes]
+    )
         throws(StorageError) -> [QuotaUsage]
     {
         try accounts.rules.map { (rule) throws(StorageError) in
+            let limits = rule.limits.inForce(isStoreFilling: isStoreFilling)
             var found: [Bytes: (share: Double, account: QuotaAccount)] = [:]
             for key in rule.isCounted ? try keys(rule) : [] {
                 let account = try key.withUnsafeBytes { (key) throws(StorageError) in
-                    try accounts.account(of: key, in: rule).usage
+                    try usage(of: accounts.account(of: key, in: rule), in: rule)
                 }
-                found[account.prefix] = (rule.limits.share(of: account), account)
+                found[account.prefix] = (limits.share(of: account), account)
             }
             let ordered = found.values.sorted {
-                ($1.share, $0.account.prefix) < ($0.share, $1.account.prefix)
+                ($1.share, $1.account.bytes, $0.account.prefix) < (
+                    $0.share, $0.account.bytes, $1.account.prefix
+                )
             }
             return .with {
                 ($0.rule, $0.isCounting) = (rule.limits, !rule.isCounted)
+                ($0.isStoreFilling, $0.hasCurrentBytes) = (isStoreFilling, hasCurrentBytes)
                 $0.accounts = ordered.prefix(count).map(\.account)
             }
         }
@@ -48,9 +54,12 @@ extension QuotaLedger {
 
 extension QuotaUsage {
     /// Reads each rule with its fullest accounts, as of a reader's state.
-    package static func list(on connection: Connection, in view: StoreView, accountsMax: Int)
+    package static func list(
+        on connection: Connection, in view: StoreView, accountsMax: Int, isStoreFilling: Bool
+    )
         throws(StorageError) -> [QuotaUsage]
     {
-        try QuotaLedger(connection: connection, isTrusted: view.hasQuotaCounts).fullest(accountsMax)
+        try QuotaLedger(connection: connection, isTrusted: view.hasQuotaCounts, isReader: true)
+            .fullest(accountsMax, isStoreFilling: isStoreFilling)
     }
 }

@@ -9,17 +9,30 @@ internal import Storage
 
 /// The quota rules of one state of the store; only the leader's executor changes it.
 final class QuotaLedger {
+    private struct Difference {
+        var bytes: Int64
+        var keys: Int64 = 0
+        var currentBytes: Int64 = 0
+
+        func apply(to account: inout QuotaAccount) {
+            account.bytes += bytes
+            account.keys += keys
+            account.currentBytes += currentBytes
+        }
+    }
+
     /// The counts are stored after this many changes or bytes, which bounds the rows that a new ledger must read.
     private static let unstoredChangesMax = 4096
     private static let unstoredBytesMax = 1 << 20
     /// The number of rows that can be scanned in the time of one key change.
     private static let rowsPerChange = 4
     /// The number of key changes that take as long as loading and storing one account.
-    static let changesPerAccount = 3
+    static let changesPerAccount = 6
 
     let accounts: QuotaAccounts
     let changes: ChangeSizes
     private let connection: Connection
+    private let meta: MetaTable
     private var progress: QuotaProgress
     private var unstored = (changes: 0, bytes: 0)
     /// Whether the stored counts would be wrong or lack progress, unless the open batch stores them again.
@@ -29,15 +42,18 @@ final class QuotaLedger {
     /// Whether a rule is not yet counted, or obsolete rows are left.
     private(set) var hasWork = false
 
-    /// - Parameter isTrusted: the state's `StateHeader.hasQuotaCounts`; without it, all rules are counted again.
-    init(connection: Connection, isTrusted: Bool) throws(StorageError) {
+    /// - Parameters:
+    ///   - isTrusted: the state's `StateHeader.hasQuotaCounts`; without it, all rules are counted again.
+    ///   - isReader: whether the counts of 0.10.0 will do, because they are only listed.
+    init(connection: Connection, isTrusted: Bool, isReader: Bool = false) throws(StorageError) {
         self.connection = connection
         accounts = try QuotaAccounts(connection: connection)
         changes = ChangeSizes(connection: connection)
-        let meta = MetaTable(connection: connection)
-        let rules = (try meta.message(.quotaRules) as QuotaRules).rules
+        meta = MetaTable(connection: connection)
+        let rules = try QuotaRules(storedOn: connection).all
         progress = try meta.message(.quotaProgress)
         var isTrusted = isTrusted
+        if !progress.hasCurrentBytes, !isReader { isTrusted = false }
         #if SIMULATION
             if ServerBug.quotaTrustsOlderLeader.isPlanted { isTrusted = true }
         #endif
@@ -63,6 +79,7 @@ final class QuotaLedger {
     }
 
     var hasRules: Bool { !accounts.rules.isEmpty }
+    var hasCurrentBytes: Bool { progress.hasCurrentBytes }
 
     // MARK: rules
 
@@ -108,6 +125,7 @@ final class QuotaLedger {
     /// Makes rules whose gap is the whole history; the counts must be stored in the same batch.
     private func uncounted(_ rules: [QuotaRule]) throws(StorageError) -> [CountedRule] {
         progress.end = try changes.end()
+        progress.hasCurrentBytes = true
         return rules.map {
             progress.lastID += 1
             return CountedRule($0, id: progress.lastID, gap: 0..<progress.end)
@@ -115,7 +133,7 @@ final class QuotaLedger {
     }
 
     private func storeRules() throws(StorageError) {
-        try QuotaRules.with { $0.rules = accounts.rules.map(\.limits) }.write(on: connection)
+        try QuotaRules.with { $0.all = accounts.rules.map(\.limits) }.write(on: connection)
         mustStore = true
         noteWork()
     }
@@ -128,20 +146,49 @@ final class QuotaLedger {
 
     /// Counts a new put or deletion.
     ///
-    /// - Parameter keys: by how much it changes the number of keys.
+    /// - Parameters:
+    ///   - valueBytes: nil for a deletion.
+    ///   - former: the key's previous change.
+    ///   - compacted: the store's compacted revision.
     /// - Returns: the number of accounts that had to be loaded.
-    func add(_ key: Bytes, valueBytes: Int, keys: Int64, at revision: PackedRevision)
-        throws(StorageError) -> Int
-    {
-        noteUnstored(at: revision.rawValue, bytes: key.count + valueBytes)
-        let bytes = QuotaRule.bytes(ofKey: key.count, value: valueBytes)
+    func add(
+        _ key: Bytes, valueBytes: Int?, at revision: PackedRevision, replacing former: KeyRecord?,
+        compacted: Int64
+    ) throws(StorageError) -> Int {
+        noteUnstored(at: revision.rawValue, bytes: key.count + (valueBytes ?? 0))
         let cachedCount = accounts.cachedCount
         try key.withUnsafeBytes { (key) throws(StorageError) in
-            try add(to: key) { _ in (bytes, keys) }
+            var next = accounts.innermostRule(of: key)
+            guard next != nil else { return }
+            let added = try difference(
+                ofKey: key.count, value: valueBytes, replacing: former?.revision.rawValue ?? 0)
+            while let rule = next {
+                next = rule.outer
+                let account = try accounts.account(of: key, in: rule)
+                accounts.change(account, added.apply)
+                if account.newHistory.revision != compacted { account.newHistory = (compacted, 0) }
+                account.newHistory.bytes += added.bytes - added.currentBytes
+            }
         }
         let loadedCount = accounts.cachedCount - cachedCount
         if accounts.isCacheFull { try writeBack() }
         return loadedCount
+    }
+
+    /// An account's usage with its `compactedBytes`.
+    ///
+    /// Only the running compaction finds out which rows are obsolete. Until it ends, all that is known to stay are the
+    /// current values and the history that has arisen since it began.
+    func usage(of account: CachedAccount, in rule: CountedRule) throws(StorageError) -> QuotaAccount
+    {
+        var usage = account.usage
+        guard try meta.value(.compactionCursor) != nil else { return usage }
+        var kept = rule.isCounted ? usage.currentBytes : 0
+        if try meta.value(.compacted) == account.newHistory.revision {
+            kept += account.newHistory.bytes
+        }
+        usage.compactedBytes = max(0, usage.bytes - kept)
+        return usage
     }
 
     /// What a compaction must call; nil without rules.
@@ -166,7 +213,9 @@ final class QuotaLedger {
                 mustStore = true
                 // The change added its key if it is counted, and a counted successor subtracted it again.
                 let keys = (rule.gap.contains(successor) ? 0 : 1) - (isCounted ? 1 : 0)
-                return (isCounted ? -bytes : 0, change.isLive ? Int64(keys) : 0)
+                let live = change.isLive ? Int64(keys) : 0
+                return Difference(
+                    bytes: isCounted ? -bytes : 0, keys: live, currentBytes: live * bytes)
             }
         }
     }
@@ -174,28 +223,41 @@ final class QuotaLedger {
     /// Changes the key's account in each rule for which `difference` returns one.
     private func add(
         to key: UnsafeRawBufferPointer,
-        _ difference: (CountedRule) throws(StorageError) -> (bytes: Int64, keys: Int64)?
+        _ difference: (CountedRule) throws(StorageError) -> Difference?
     ) throws(StorageError) {
         var next = accounts.innermostRule(of: key)
         while let rule = next {
             next = rule.outer
-            guard let (bytes, keys) = try difference(rule) else { continue }
-            accounts.change(try accounts.account(of: key, in: rule)) {
-                ($0.bytes, $0.keys) = ($0.bytes + bytes, $0.keys + keys)
-            }
+            guard let added = try difference(rule) else { continue }
+            accounts.change(try accounts.account(of: key, in: rule), added.apply)
         }
     }
 
-    /// Counts a stored change for some rules; it replaces the key's previous change, unless compaction removed that.
+    /// Counts a stored change for some rules.
     private func count(_ change: ChangeSizes.Change, where isWanted: (CountedRule) -> Bool)
         throws(StorageError)
     {
-        let bytes = QuotaRule.bytes(ofKey: change.key.count, value: change.valueBytes)
         try add(to: change.key) { (rule) throws(StorageError) in
             guard isWanted(rule) else { return nil }
-            let wasLive = try changes.with(changeAt: change.previous) { $0.isLive } == true
-            return (bytes, (change.isLive ? 1 : 0) - (wasLive ? 1 : 0))
+            return try difference(
+                ofKey: change.key.count, value: change.isLive ? change.valueBytes : nil,
+                replacing: change.previous)
         }
+    }
+
+    /// What a put or deletion adds; it replaces the key's previous change, unless compaction removed that.
+    private func difference(ofKey key: Int, value: Int?, replacing previous: Int64)
+        throws(StorageError) -> Difference
+    {
+        var added = Difference(bytes: QuotaRule.bytes(ofKey: key, value: value ?? 0))
+        if value != nil { (added.keys, added.currentBytes) = (1, added.bytes) }
+        guard previous != 0 else { return added }
+        try changes.with(changeAt: previous) { (change) throws(StorageError) in
+            guard change.isLive else { return }
+            added.keys -= 1
+            added.currentBytes -= QuotaRule.bytes(ofKey: key, value: change.valueBytes)
+        }
+        return added
     }
 
     private func noteUnstored(at revision: Int64, bytes: Int) {
@@ -221,7 +283,7 @@ final class QuotaLedger {
         if let first = gaps.min(by: { $0.lowerBound < $1.lowerBound }) {
             try close(first) { spend(rows: 1) }
         } else {
-            let ids = Set(accounts.rules.map(\.id))
+            let ids = Set(accounts.rules.flatMap { [$0.id, CountedRule.currentID(of: $0.id)] })
             repeat {
                 progress.hasObsoleteRows = try accounts.table.removeRow(
                     from: &obsoleteID, keeping: ids)
@@ -256,7 +318,6 @@ final class QuotaLedger {
         progress.rules = accounts.rules.map {
             QuotaProgress.Rule(id: $0.id, gapStart: $0.gap.lowerBound, gapEnd: $0.gap.upperBound)
         }
-        let meta = MetaTable(connection: connection)
         try hasRules || hasWork
             ? meta.set(.quotaProgress, to: progress.encoded()) : meta.remove(.quotaProgress)
         (mustStore, unstored) = (false, (0, 0))

@@ -193,9 +193,8 @@ package final class EtcdExporter {
         let compactor = Compactor(connection: connection)
         var entries = [(Array("consistent_index".utf8), EtcdNumber.bytes(1))]
         entries.append((Array("term".utf8), EtcdNumber.bytes(1)))
-        if let rules = try MetaTable(connection: connection).bytes(.quotaRules) {
-            entries.append((QuotaRules.boltKey, rules))
-        }
+        let rules = try QuotaRules(storedOn: connection)
+        if !rules.all.isEmpty { entries.append((QuotaRules.boltKey, rules.encoded())) }
         guard let compacted = try compactor.compacted() else { return entries }
         let revision = EtcdRevision(main: compacted).bytes
         entries.append((Array("scheduledCompactRev".utf8), revision))

@@ -144,7 +144,9 @@ extension Executor {
         let revision = try key.withUnsafeBytes { (bytes) throws(StorageError) in
             try keys.delete(bytes, replacing: record)
         }
-        if quotas.hasRules { try countForRules(key, valueBytes: 0, keys: -1, at: revision) }
+        if quotas.hasRules {
+            try countForRules(key, valueBytes: nil, at: revision, replacing: record)
+        }
         let weight = Self.changes(deleting: key)
         noteChanges(weight)
         allowance.noteChange(weight: weight)

@@ -49,8 +49,7 @@ extension Executor {
             }
             if quotas.hasRules {
                 try countForRules(
-                    request.key, valueBytes: value.count, keys: former?.isLive == true ? 0 : 1,
-                    at: record.revision)
+                    request.key, valueBytes: value.count, at: record.revision, replacing: former)
             }
             authRegistry.attached(request.key, to: lease)
             if request.ignoreValue { noteResponse(byteCount: value.count) }

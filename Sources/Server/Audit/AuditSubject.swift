@@ -99,12 +99,15 @@ enum AuditSubject {
     }
 
     private static func quota(_ request: QuotaRequest, _ json: inout JSONWriter) {
-        json.number("action", Int64(request.action.rawValue))
-        guard request.action != .list else { return }
+        let action = request.action == .setExtended ? .set : request.action
+        json.number("action", Int64(action.rawValue))
+        guard action != .list else { return }
         json.binary("prefix", request.rule.prefix)
         json.flag("each_child", request.rule.isPerChild)
         json.number("bytes_limit", request.rule.bytesMax)
         json.number("keys_limit", request.rule.keysMax)
+        json.number("current_bytes_limit", request.rule.currentBytesMax)
+        json.flag("bytes_limit_soft", request.rule.isSoft)
     }
 
     /// Adds the first operations of a transaction, and its label if `martlet undo` sent it.

@@ -158,7 +158,7 @@ final class ServerNode {
         member.replica.standbyCommandEnded = standby?.commandEnded
         member.replica.leaseExpired = audit?.leaseExpired
         inbox.setWake { [weak replicaLoop] in replicaLoop?.wake() }
-        metrics.quotas.bind(pages, status)
+        metrics.quotas.bind(pages, status, storeQuota: configuration.quotaBackendBytes)
         bindMetrics(sink: sink, audit: audit, mailboxes: loops.mailboxes)
     }
 

@@ -23,6 +23,7 @@ final class QuotaMetrics: Sendable {
         /// Weak, so that the metrics never keep the pages of a stopped node.
         weak var pages: PageStore?
         var status: SharedStatus?
+        var storeQuota: Int64?
         var readIndex: LogIndex?
         var usage: [QuotaUsage] = []
         var refusals: [Refusals] = []
@@ -57,8 +58,8 @@ final class QuotaMetrics: Sendable {
             "Writes that this member refused as leader because of a quota rule.", refusalCounts)
     }
 
-    func bind(_ pages: PageStore, _ status: SharedStatus) {
-        state.withLock { ($0.pages, $0.status) = (pages, status) }
+    func bind(_ pages: PageStore, _ status: SharedStatus, storeQuota: Int64?) {
+        state.withLock { ($0.pages, $0.status, $0.storeQuota) = (pages, status, storeQuota) }
     }
 
     /// Reads the usage for a scrape or a report, if the store has changed; after an error, the last reading stays.
@@ -67,10 +68,14 @@ final class QuotaMetrics: Sendable {
         guard let pages, let status, status.incarnation != 0, case let index = status.applied,
             index != readIndex
         else { return }
+        let isStoreFilling = QuotaRule.isStoreFilling(
+            bytesInUse: status.bytesInUse, quota: state.withLock { $0.storeQuota })
         do throws(StorageError) {
             let usage = try LoopStore(pages: pages) { _ in }.read {
                 (keys, view) throws(StorageError) in
-                try QuotaUsage.list(on: keys.connection, in: view, accountsMax: Self.childrenMax)
+                try QuotaUsage.list(
+                    on: keys.connection, in: view, accountsMax: Self.childrenMax,
+                    isStoreFilling: isStoreFilling)
             }
             state.withLock { ($0.usage, $0.readIndex) = (usage, index) }
         } catch {
@@ -83,8 +88,10 @@ final class QuotaMetrics: Sendable {
         let now = MonotonicClock.now
         return .with { report in
             (report.index, report.ruleCount) = (index?.rawValue ?? 0, Int64(usage.count))
+            report.knowsExtendedRules = true
+            report.hasExtendedRules = usage.contains { $0.rule.isExtended }
             for usage in usage {
-                let rule = usage.rule
+                let rule = usage.ruleInForce
                 for account in usage.accounts
                 where !rule.isPerChild || rule.share(of: account) >= Self.childShareMin {
                     report.limits += QuotaResource.allCases.compactMap {

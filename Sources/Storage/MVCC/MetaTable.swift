@@ -25,6 +25,8 @@ public struct MetaTable {
         case quotaAlarm = "quota_alarm"
         /// The rules of the quotas by prefix; encoded by the server, and absent if there are none.
         case quotaRules = "quota_rules"
+        /// Like `quotaRules`, for the rules that 0.10.0 would misread.
+        case extendedQuotaRules = "quota_rules_extended"
         /// Which changes the table `quota_usage` has counted; encoded by the server.
         case quotaProgress = "quota_progress"
         /// Cluster id, as a bit pattern.

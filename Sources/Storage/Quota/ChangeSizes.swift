@@ -1,5 +1,5 @@
 // ChangeSizes.swift: reads the keys and value sizes of stored changes, without decoding their values.
-// Belongs here: these queries of the table `log`. Never here: what is counted (Member/Quota).
+// Belongs here: these queries of `log` and `cur`. Never here: what is counted (Member/Quota).
 
 /// Reads changes on the writer's or a reader's connection.
 package struct ChangeSizes {
@@ -34,6 +34,14 @@ package struct ChangeSizes {
     /// The packed revision after the newest change.
     package func end() throws(StorageError) -> Int64 {
         (try connection.integer("SELECT max(rev) FROM log") ?? 0) + 1
+    }
+
+    /// Whether a key with this prefix has a stored change.
+    package func hasKey(under prefix: [UInt8]) throws(StorageError) -> Bool {
+        let first = connection.statement("SELECT key FROM cur WHERE key >= ? ORDER BY key LIMIT 1")
+        defer { first.reset() }
+        prefix.withUnsafeBytes { first.bind(1, copying: $0) }
+        return try first.step() && first.bytes(0).starts(with: prefix)
     }
 
     /// Passes the change with this packed revision to `body`; returns nil if it is not stored.

@@ -70,14 +70,14 @@ import Testing
         let steps = try finish {
             added += 1
             try put("/t/7/\(added)")
-            #expect(ledger.accounts.cachedCount <= 2048)
+            #expect(ledger.accounts.cachedCount <= 1024)
         }
         #expect(steps >= 50)
         let fullest = try #require(try ledger.fullest(1).first?.accounts.first)
         #expect(fullest.prefix == "/t/7/" && fullest.keys == added + 1)
 
         try rig.run(.deleteRange(.with { ($0.key, $0.rangeEnd) = ("/t/", "/t0") }))
-        #expect(ledger.accounts.cachedCount <= 2048)
+        #expect(ledger.accounts.cachedCount <= 1024)
         try ledger.endBatch()
         #expect(try stored("sum(keys)") == 0)
         #expect(
@@ -121,6 +121,48 @@ import Testing
         #expect(
             try QuotaLedger(connection: rig.connection, isTrusted: false).fullest(1).first?
                 .isCounting == true)
+    }
+
+    @Test(
+        "compacted history refuses nothing while its rows wait for removal, but newer history does")
+    func compactedHistory() throws {
+        // Each version counts as 100 bytes.
+        let update = PutRequest.with { $0.key = "/t/123456789" }
+        func acceptedUpdates() -> Int { (0..<100).count { _ in rig.refusal(.put(update)) == nil } }
+        try ledger.set(.with { ($0.prefix, $0.bytesMax) = ("/t/", 2000) })
+        try finish()
+        #expect(acceptedUpdates() == 25)
+        for _ in 0..<2 {
+            try rig.executor.beginCompaction(at: rig.executor.keys.revision)
+            #expect(acceptedUpdates() == 24)
+        }
+        while try rig.executor.compactor.step(limit: 5, willRemove: ledger.removalObserver) {
+            #expect(acceptedUpdates() == 0)
+        }
+        #expect(try ledger.fullest(1).first?.accounts.first?.bytes == 2500)
+    }
+
+    @Test("counts that 0.10.0 has stored can be listed, but a leader counts again")
+    func countsWithoutCurrentBytes() throws {
+        try put("/t/a")
+        try ledger.set(rule("/t/"))
+        try finish()
+        var progress: QuotaProgress = try rig.executor.meta.message(.quotaProgress)
+        progress.hasCurrentBytes = false
+        try rig.executor.meta.set(.quotaProgress, to: progress.encoded())
+        for isReader in [true, false] {
+            let next = try QuotaLedger(
+                connection: rig.connection, isTrusted: true, isReader: isReader)
+            #expect(try next.fullest(1).first?.isCounting == !isReader)
+        }
+    }
+
+    @Test("the leader refuses a rule that no key fits, but a stored one stays valid")
+    func tinyRule() throws {
+        let tiny = QuotaRule.with { ($0.prefix, $0.bytesMax) = ("/t/", 72) }
+        let request = QuotaRequest.with { ($0.action, $0.rule) = (.set, tiny) }
+        let response = try QuotaResponse(decoding: rig.run(.control(.quota(request))))
+        #expect(response.refusal.hasPrefix("no key fits") && !ledger.hasRules && tiny.fault == nil)
     }
 
     @Test("a rule beyond the maximum is refused, but an existing one can be changed")
