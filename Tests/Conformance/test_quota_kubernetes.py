@@ -26,6 +26,7 @@ import pytest
 
 from cluster import wait_until
 from migration import martlet, tool
+from quotas import RECOMMENDED
 from server import REPOSITORY, binary
 
 sys.path.append(str(REPOSITORY / "Deploy/demo"))
@@ -212,10 +213,11 @@ def assert_healthy(control):
 
 @pytest.mark.parametrize("control", ["martlet"], indirect=True)
 def test_one_rule_contains_both_runaways_and_the_operator_can_clean_up(control):
-    martlet("quota", "set", "/registry/", "--each-child", "--bytes=25%")
+    # The limit on current values is scaled down to this store.
+    martlet("quota", "set", *RECOMMENDED, f"--current-bytes={QUOTA_BYTES // 4}")
     with bystander(control) as results:
         # The second runaway also shows that the API server still compacts after the manual compactions.
-        for runaway, rounds_max in (creations, 3), (updates, 1):
+        for runaway, rounds_max in (creations, 1), (updates, 1):
             writes = runaway(control)
             until_refused(writes)
             before = len(results)
@@ -231,6 +233,13 @@ def test_one_rule_contains_both_runaways_and_the_operator_can_clean_up(control):
     print(f"{len(results) // 2} lease renewals and as many pod creations")
     assert set(results) == {None}
     assert_healthy(control)
+
+
+@pytest.mark.parametrize("control", ["martlet"], indirect=True)
+def test_services_and_endpoints_share_one_child(control):
+    expected = [f"/registry/services/{kind}/default/kubernetes" for kind in ("endpoints", "specs")]
+    wait_until(lambda: etcdctl("get", "/registry/services/", "--prefix", "--keys-only").stdout.split() == expected,
+               "the API server's own Service and Endpoints")
 
 
 @pytest.mark.parametrize("control", ["etcd-3.5"], indirect=True)
