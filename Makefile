@@ -64,7 +64,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
         unit unit-build unit-run conformance conformance-ready conformance-tools conformance-parallel \
         conformance-timed test test-module test-file crash power-loss soak restarts \
         statefulset upgrade patroni browser v2 standby-sim bench-standby bench-forwarding bench-quota quota-kubernetes \
-        recovery archive-model greedy greedy-fleets fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
+        recovery archive-model availability greedy greedy-fleets fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
         test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim races clean
 
@@ -95,6 +95,7 @@ help:
 	@echo '                       STATES=2000, FLAGS=--help)'
 	@echo '  make restarts        compare status --can-stop with 200 real restarts, and rotate CAs in random order'
 	@echo '  make soak            inject every cluster fault in long loops (MARTLET_SOAK_SECONDS=600)'
+	@echo '  make availability    compare with etcd what clients see while one member is sick (KUBE_BIN=DIR, FLAGS=--help)'
 	@echo '  make greedy          run greedy clients for 30 minutes against members with memory limits (SEED=7, FLAGS=--help)'
 	@echo '  make greedy-fleets   compare with etcd for a minute how well-behaved fleets fare under a memory limit (SEED=7)'
 	@echo '  make statefulset     scale a StatefulSet at random while hosts fail (ROUNDS=100, SEED=7);'
@@ -260,6 +261,18 @@ soak: build
 	Tests/Conformance/tools.sh
 	cd Tests/Conformance && $(PYTEST) -q -s -m soak
 	cd Tests/Conformance && $(PYTEST) -q -m slow test_etcdctl_more.py
+
+GO_CLIENTS = $(or $(PEER_PREFIX),$(HOME)/.cache/etcd-peer)/bin/availability-clients
+$(GO_CLIENTS): Tests/Conformance/availability/clients.go
+	Benchmarks/setup.sh
+
+# Martlet is built unless MARTLET names a binary. Each cell runs under an as_root.sh of its own.
+availability: RESULTS = .build/availability
+availability: $(if $(filter file,$(origin MARTLET)),build) $(GO_CLIENTS)
+	Tests/Conformance/tools.sh --etcd
+	PYTHONPATH=Tests/Conformance $(PYTHON) -m availability --results '$(RESULTS)' --martlet '$(MARTLET)' \
+	    --etcd '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' --go-clients '$(GO_CLIENTS)' \
+	    $(if $(KUBE_BIN),--kube-bin '$(KUBE_BIN)') $(FLAGS)
 
 FLEETS = cd Tests/Conformance && ./as_root.sh $(PYTHON) -m greedy.parity $(if $(SEED),--seed $(SEED))
 

@@ -249,10 +249,10 @@ class Cluster:
         status = wait_until(lambda: self.status(leader), f"{leader.name} answers")
         return status.leader, status.raftTerm
 
-    def hand_over(self, new: Member) -> None:
+    def hand_over(self, new: Member, among: list[Member] | None = None) -> None:
         """Has `new` lead; asked for again, for a handover is given up after one election timeout."""
         def leads() -> bool:
-            leader = self.agreed()
+            leader = self.agreed(among)
             if leader is None or self.members[leader] is new:
                 return leader is not None
             try:

@@ -42,6 +42,7 @@ class Network:
         self.nodes = 0
         self.cuts: set[tuple[int, int]] = set()
         self.slowed: set[int] = set()
+        self.slowed_inbound: set[int] = set()
         self.unplugged: set[int] = set()
         self._sweep()
         _ip("link", "add", self.bridge, "type", "bridge")
@@ -130,6 +131,14 @@ class Network:
                     "latency", "400ms")
         self.slowed.add(node)
 
+    def slow_inbound(self, node: int, megabits: int) -> None:
+        """All that the node receives shares so many Mbit/s, until `heal`."""
+        self._inbound_queue("replace", node, "tbf", "rate", f"{megabits}mbit", "burst", "64kb", "latency", "50ms")
+        self.slowed_inbound.add(node)
+
+    def _inbound_queue(self, action: str, node: int, *kind: str) -> None:
+        subprocess.run(["tc", "qdisc", action, "dev", f"mt{self.number}v{node}", "root", *kind], check=True)
+
     def _queue(self, action: str, node: int, *kind: str) -> None:
         _ip("netns", "exec", self.name(node), "tc", "qdisc", action, "dev", "eth0", "root", *kind)
 
@@ -141,6 +150,8 @@ class Network:
         for node in sorted(self.slowed):
             self._queue("del", node)
         self.slowed.clear()
+        while self.slowed_inbound:
+            self._inbound_queue("del", self.slowed_inbound.pop())
         for source, target in sorted(self.cuts):
             self._rule("del", source, target)
         self.cuts.clear()

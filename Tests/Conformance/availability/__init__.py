@@ -1,0 +1,1 @@
+"""Lasting faults of one member of three, and what clients see meanwhile. Run by `make availability`."""

@@ -1,0 +1,104 @@
+"""Runs lasting faults of one member on Martlet and etcd, and prints what their clients saw.
+
+A cell that has a result for the same binary and load is not run again. The exit status is 1 if a cell fails, or could
+not be run on a selected store.
+"""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import json
+import os
+import shutil
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from fnmatch import fnmatch
+from pathlib import Path
+
+from availability.cell import CELLS
+from availability.faults import FAULTS
+from availability.report import STORES, load, report
+
+CONFORMANCE = Path(__file__).resolve().parents[1]
+STAGGER_SECONDS = 8  # A cell needs most of its CPU time at the start.
+_starting = threading.Lock()
+
+
+def parse() -> argparse.Namespace:
+    def path(text: str) -> Path:
+        return Path(text).resolve()
+    parser = argparse.ArgumentParser(prog="availability", description=__doc__, epilog=f"Faults: {', '.join(FAULTS)}.")
+    parser.add_argument("patterns", nargs="*", default=["*"], metavar="CELL",
+                        help="FAULT, FAULT.leader, FAULT.follower or a pattern such as '*-disk' (default: all)")
+    parser.add_argument("--results", type=path, required=True, help="directory for results and logs")
+    parser.add_argument("--martlet", type=path, required=True, help="Martlet's binary")
+    parser.add_argument("--etcd", type=path, required=True, help="etcd's binary")
+    parser.add_argument("--go-clients", type=path, required=True, help="availability-clients of Benchmarks/setup.sh")
+    parser.add_argument("--kube-bin", type=path, help="directory with kube-apiserver, which is otherwise left out")
+    parser.add_argument("--store", choices=STORES, help="run only this store, and use the other one's kept results")
+    parser.add_argument("--seconds", type=int, default=30, help="duration of a fault, 20 to 60 (default: 30)")
+    parser.add_argument("--jobs", type=int, default=4, help="cells to run at once (default: 4)")
+    parser.add_argument("--again", action="store_true", help="run cells that have a result too")
+    parser.add_argument("--report", action="store_true", help="only print the kept results")
+    options = parser.parse_args()
+    matches = {pattern: [cell for cell in CELLS if fnmatch(cell, pattern) or fnmatch(cell, f"{pattern}.*")]
+               for pattern in options.patterns}
+    if unknown := [pattern for pattern, cells in matches.items() if not cells]:
+        parser.error(f"no cell matches {unknown[0]}")
+    # A shorter fault could lose no lease, and a longer one would outlast the snapshot's transfer.
+    if not 20 <= options.seconds <= 60:
+        parser.error("--seconds must be between 20 and 60")
+    options.cells = [cell for cell in CELLS if any(cell in cells for cells in matches.values())]
+    options.stores = [options.store] if options.store else STORES
+    programs = [options.go_clients, *(getattr(options, store) for store in options.stores)]
+    for program in programs + ([options.kube_bin / "kube-apiserver"] if options.kube_bin else []):
+        if not options.report and not program.is_file():
+            parser.error(f"there is no {program}")
+    return options
+
+
+def run_cell(options: argparse.Namespace, store: str, cell: str) -> None:
+    folder, binary = options.results / store / cell, getattr(options, store)
+    inputs = json.dumps({"binary": hashlib.sha256(binary.read_bytes()).hexdigest(),
+                         "load": {"seconds": options.seconds, "kube_bin": str(options.kube_bin or "")}})
+    if not options.again and (folder / "run.json").exists() and (folder / "inputs.json").read_text() == inputs:
+        return
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir(parents=True)
+    (folder / "inputs.json").write_text(inputs)
+    environment = {name: value for name, value in os.environ.items()
+                   if not name.startswith("ETCD") and not name.lower().endswith("_proxy")}
+    with _starting, open(folder / "cell.log", "wb") as log:
+        process = subprocess.Popen(
+            ["setpriv", "--pdeathsig", "KILL", "--", "./as_root.sh", sys.executable, "-m", "availability.cell", cell,
+             folder, str(options.seconds), options.go_clients, options.kube_bin or ""],
+            cwd=CONFORMANCE, env=environment | {f"{store.upper()}_BIN": str(binary)}, stdout=log, stderr=log)
+        began = time.monotonic()
+        time.sleep(STAGGER_SECONDS)
+    process.wait()
+    result = load(folder)
+    text = f"not run: {result}" if isinstance(result, str) else json.loads((folder / "run.json").read_text())["proof"]
+    print(f"{store} {cell} ({time.monotonic() - began:.0f} s): {text}", file=sys.stderr)
+
+
+def main() -> int:
+    options = parse()
+    # All leaders come first, which keeps the two cells of an expensive fault apart.
+    order = sorted(options.cells, key=lambda cell: cell.endswith("follower"))
+    jobs = [(store, cell) for store in options.stores for cell in order]
+    if not options.report:
+        with ThreadPoolExecutor(options.jobs) as pool:
+            list(pool.map(lambda job: run_cell(options, *job), jobs))
+    text, verdicts = report(options.results, options.cells)
+    print(text, end="")
+    if not options.store:
+        return int(set(verdicts) != {"pass"})
+    return int("FAIL" in verdicts or not all(Path(options.results, *job, "run.json").exists() for job in jobs))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

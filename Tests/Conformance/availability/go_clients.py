@@ -1,0 +1,52 @@
+"""go_clients.py: starts kube-apiserver and the program of clients.go.
+
+Belongs here: their command lines. Never here: their requests.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from pathlib import Path
+
+import urllib3
+
+from availability.events import DEADLINE_SECONDS, LEASE_SECONDS, WATCHED_PREFIX, Event
+from availability.rig import Rig
+from server import HOST, free_port
+from status import flags_of
+
+
+def start_api_server(rig: Rig, kube_bin: Path) -> str:
+    """Returns its URL once it is ready."""
+    pairs, port = rig.certificates, free_port()
+    rig.launch("kube-apiserver", [
+        "nice", "-n", "5", str(kube_bin / "kube-apiserver"), f"--bind-address={HOST}", f"--secure-port={port}",
+        f"--advertise-address={HOST}", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
+        f"--etcd-servers={rig.cluster.endpoints}", f"--etcd-cafile={pairs.ca}", f"--etcd-certfile={pairs.client.cert}",
+        f"--etcd-keyfile={pairs.client.key}", f"--tls-cert-file={pairs.server.cert}",
+        f"--tls-private-key-file={pairs.server.key}", f"--client-ca-file={pairs.ca}",
+        f"--service-account-key-file={pairs.server.cert}", f"--service-account-signing-key-file={pairs.server.key}",
+        f"--service-account-issuer=https://{HOST}", "--enable-priority-and-fairness=false"])
+    url = f"https://{HOST}:{port}"
+    pool = urllib3.PoolManager(ssl_context=rig.tls, retries=False, timeout=DEADLINE_SECONDS)
+
+    def is_ready() -> bool:
+        time.sleep(0.5)
+        try:
+            return pool.request("GET", f"{url}/readyz").status == 200
+        except urllib3.exceptions.HTTPError:
+            return False
+    rig.wait(is_ready, "kube-apiserver is ready", 180)
+    return url
+
+
+def start_go_clients(rig: Rig, program: Path, api_server: str) -> None:
+    output = rig.launch("clients", [
+        str(program), *flags_of(rig.cluster), f"--api-server={api_server}", f"--watch={WATCHED_PREFIX}",
+        f"--deadline={DEADLINE_SECONDS}s", f"--ttl={LEASE_SECONDS}"])
+
+    def read() -> None:
+        for line in output:
+            rig.record.events.append(Event(**json.loads(line)))
+    rig.in_background(read)

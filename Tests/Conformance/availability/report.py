@@ -1,0 +1,75 @@
+"""report.py: the Markdown table of the results in a directory.
+
+Belongs here: reading and printing them. Never here: limits (verdict.py).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+
+from availability.events import Record
+from availability.faults import FAULTS
+from availability.measures import RECOVERY_SECONDS, Measures, Run, measure
+from availability.verdict import broken_promises, regressions
+
+STORES = ("etcd", "martlet")
+OVERLOADED_INTERVAL_SECONDS = 1.15
+
+
+def failed(name: str) -> Callable[[Measures], str]:
+    return lambda m: f"{m.clients[name].failed}/{m.clients[name].requests}" if name in m.clients else "-"
+
+
+COLUMNS: dict[str, Callable[[Measures], str]] = {
+    "Failed: API server": failed("kube"), "Go": failed("go"), "Gateway": failed("gateway"),
+    "Outage, s": lambda m: f"{max(client.outage for client in m.clients.values()):.0f}",
+    "Stale watch, s": lambda m: f"{max(client.watch_delay for client in m.clients.values()):.0f}",
+    "Lost leases": lambda m: str(sum(client.lost_lease for client in m.clients.values())),
+    "Wrong health, s": lambda m: f"{max(m.contradictions.values()):.0f}",
+    "Not live, s": lambda m: f"{m.not_live:.0f}",
+    "One endpoint: outage, s": lambda m: f"{m.single_outage:.0f}",
+    "Recovery, s": lambda m: f"{m.single_recovery:.0f}" + "+" * (m.single_recovery >= RECOVERY_SECONDS),
+}
+
+
+def load(folder: Path) -> Measures | str:
+    """The measures of a cell, or why there are none."""
+    if (folder / "run.json").exists():
+        return measure(Record.load(folder / "events.jsonl"), Run(**json.loads((folder / "run.json").read_text())))
+    return (folder / "not-run").read_text() if (folder / "not-run").exists() else "there is no result"
+
+
+def judge(results: Path, cell: str, etcd: Measures | str, martlet: Measures | str) -> tuple[str, list[str]]:
+    """The verdict, and the reasons if it is not `pass`."""
+    gaps = [f"not run on {store}: {result}" for store, result in zip(STORES, (etcd, martlet), strict=True)
+            if isinstance(result, str)]
+    failures: list[str] = []
+    if isinstance(martlet, Measures):
+        failures += broken_promises(martlet, FAULTS[cell.split(".")[0]].is_knowable)
+        if isinstance(etcd, Measures):
+            theirs, ours = (json.loads((results / store / cell / "inputs.json").read_text()) for store in STORES)
+            if ours["load"] == theirs["load"]:
+                failures += regressions(martlet, etcd)
+            else:
+                gaps.append("the stores ran with different --seconds or --kube-bin")
+    return "FAIL" if failures else "not run" if gaps else "pass", failures + gaps
+
+
+def report(results: Path, cells: list[str]) -> tuple[str, list[str]]:
+    """The text, and the verdict of each cell."""
+    rows = [f"| etcd; Martlet | {' | '.join(COLUMNS)} | Verdict |", "|---" * (len(COLUMNS) + 2) + "|"]
+    notes, verdicts = [], []
+    for cell in cells:
+        both = [load(results / store / cell) for store in STORES]
+        verdict, reasons = judge(results, cell, *both)
+        values = ["; ".join("-" if isinstance(m, str) else column(m) for m in both) for column in COLUMNS.values()]
+        rows.append(f"| {cell} | {' | '.join(values)} | {verdict} |")
+        notes += [f"- {cell}: {reason}" for reason in reasons]
+        notes += [f"- {cell}: the host was overloaded; probes of {store} were {m.probe_interval:.2f} s apart, not 1 s"
+                  for store, m in zip(STORES, both, strict=True)
+                  if isinstance(m, Measures) and m.probe_interval > OVERLOADED_INTERVAL_SECONDS]
+        verdicts.append(verdict)
+    total = f"{verdicts.count('pass')} passed, {verdicts.count('FAIL')} failed, {verdicts.count('not run')} not run."
+    return "\n\n".join("\n".join(part) for part in (rows, notes, [total]) if part) + "\n", verdicts

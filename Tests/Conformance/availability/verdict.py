@@ -1,0 +1,49 @@
+"""verdict.py: what Martlet must show in a cell.
+
+Belongs here: the limits, and what counts as noise. Never here: the table (report.py).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from availability.measures import GRACE_SECONDS, Measures
+
+CONTRADICTION_SECONDS = 10
+NOISE_FACTOR = 1.25
+NOISE_SECONDS = 3
+NOISE_REQUESTS = 5
+# Where etcd's recovery waits for a backoff of TCP or gRPC too, it is chance which store's comes first.
+BACKOFF_NOISE_SECONDS = 20
+
+
+def broken_promises(martlet: Measures, is_knowable: bool) -> Iterator[str]:
+    for check, seconds in martlet.contradictions.items():
+        if seconds > CONTRADICTION_SECONDS:
+            yield f"{check} contradicted the clients for {seconds:.0f} s"
+    for name, client in martlet.clients.items():
+        if is_knowable and client.failed_late:
+            yield f"{name}: {client.failed_late} failures over {GRACE_SECONDS} s after the member stopped serving"
+        if is_knowable and client.lost_lease:
+            yield f"{name}: the lease was lost"
+
+
+def regressions(martlet: Measures, etcd: Measures) -> Iterator[str]:
+    """The measures in which Martlet is worse than etcd, beyond noise."""
+    backs_off = max(etcd.refusing, etcd.single_recovery) > NOISE_SECONDS
+    compared: list[tuple[str, float, float, float]] = [
+        ("livez: seconds of failure", martlet.not_live, etcd.not_live, NOISE_SECONDS),
+        ("one endpoint: seconds of outage", martlet.single_outage, etcd.single_outage, NOISE_SECONDS),
+        ("one endpoint: seconds to recover", martlet.single_recovery, etcd.single_recovery,
+         BACKOFF_NOISE_SECONDS if backs_off else NOISE_SECONDS)]
+    for name, ours in martlet.clients.items():
+        theirs = etcd.clients[name]
+        # The API server's watch is on the sick member only by chance. The Go client's shows what happens if it is.
+        delay = max(theirs.watch_delay, etcd.clients["go"].watch_delay if name == "kube" else 0)
+        compared += [(f"{name}: failed requests", ours.failed, theirs.failed, NOISE_REQUESTS),
+                     (f"{name}: seconds of outage", ours.outage, theirs.outage, NOISE_SECONDS),
+                     (f"{name}: seconds of a stale watch", ours.watch_delay, delay, NOISE_SECONDS),
+                     (f"{name}: lost leases", ours.lost_lease, theirs.lost_lease, 0)]
+    for what, value, reference, noise in compared:
+        if value > reference * NOISE_FACTOR + noise:
+            yield f"{what}: {value:.0f}, against etcd's {reference:.0f}"
