@@ -298,7 +298,7 @@ kubernetes: $(if $(IMAGE),,image)
 upgrade: build
 	Tests/Conformance/tools.sh --etcd
 	cd Tests/Conformance && MARTLET_OLD='$(abspath $(OLD))' $(PYTEST) -q -s -m slow \
-	    test_rolling_upgrade.py test_format_upgrade.py
+	    test_rolling_upgrade.py test_format_upgrade.py test_quota.py
 
 archive-model: SEEDS = 1..1000
 archive-model: unit-build

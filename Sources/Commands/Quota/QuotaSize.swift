@@ -1,16 +1,12 @@
 // QuotaSize.swift: a size in a flag of `martlet quota set`.
-// Belongs here: its units. Never here: other flags (QuotaCommands.swift).
+// Belongs here: percentages. Never here: other flags (QuotaCommands.swift).
 
 internal import Etcd
 internal import Offline
+internal import Settings
 
 /// A number of bytes, or a percentage of the store's quota.
 struct QuotaSize {
-    private static let units: [String: Double] = [
-        "": 1, "b": 1, "k": 1e3, "m": 1e6, "g": 1e9, "t": 1e12,
-        "ki": 0x1p10, "mi": 0x1p20, "gi": 0x1p30, "ti": 0x1p40,
-    ]
-
     private let flag: String
     private let amount: Double
     private let isPercentage: Bool
@@ -20,11 +16,12 @@ struct QuotaSize {
         guard flags.isGiven(flag) else { return nil }
         self.flag = flag
         let text = flags.text(flag)
-        let digits = text.prefix { $0.isASCII && $0.isNumber || $0 == "." }
-        var unit = text.dropFirst(digits.count).drop { $0 == " " }.lowercased()
-        if unit.count > 1, unit.hasSuffix("b") { unit.removeLast() }
-        isPercentage = unit == "%"
-        amount = (Double(digits) ?? 0) * (isPercentage ? 1 : Self.units[unit] ?? 0)
+        isPercentage = text.hasSuffix("%")
+        // A size is decimal even with a leading zero, unlike a number in a server's flag.
+        let size = ByteSize.parse(text.last?.isNumber == true ? text + "b" : text)
+        amount =
+            (isPercentage ? Double(text.dropLast().filter { $0 != " " }) : size.map(Double.init))
+            ?? 0
         guard
             isPercentage
                 ? amount > 0 && amount <= 100 : (1...Double(QuotaRule.limitMax)).contains(amount)

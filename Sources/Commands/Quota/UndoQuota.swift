@@ -26,7 +26,9 @@ enum UndoQuota {
                 prefixes = prefixes.dropFirst(accountsPerRequestMax)
                 guard let found = try usage(request, cluster).first(where: { $0.rule == rule })
                 else { continue }
-                for account in found.accounts {
+                for var account in found.accounts {
+                    // A running compaction may end before the undo, and free less than this.
+                    account.compactedBytes = 0
                     guard let demand = demands[account.prefix],
                         let excess = excess(demand, account, found.ruleInForce)
                     else { continue }

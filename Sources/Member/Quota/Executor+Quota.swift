@@ -158,6 +158,12 @@ extension Executor {
                         rule: limits, account: usage, resource: $0, requested: demand.amount(of: $0)
                     )
                 }
+                guard refusal == nil, limits.exceededLimit(by: demand, in: account.usage) != nil
+                else { return }
+                // The write passes only thanks to a running compaction, which may free less than was assumed. It must
+                // end soon, and new data must not use up the headroom, which therefore begins again above it.
+                lastFullPrefix = now
+                if !demand.mayUseHeadroom { quotas.accounts.change(account) { $0.baseline = 0 } }
             }
         }
         return refusal
