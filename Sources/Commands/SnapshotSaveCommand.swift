@@ -38,10 +38,15 @@ enum SnapshotSaveCommand {
     static func save(_ path: String, from endpoints: EndpointFlags) throws(CommandError) -> UInt64 {
         let output = try OutputFile(path, disk: PosixDisk())
         let client = ClusterClient(endpoints, awaitsRecovery: false)
+        var wasLeaderless = try isLeaderless(client)
+        for _ in endpoints.urls.dropFirst() where wasLeaderless && client.obstacle == nil {
+            client.skipMember()
+            wasLeaderless = try isLeaderless(client)
+        }
         let size = try receive(from: client, into: output)
         try output.finish(byteCount: size)
         if let obstacle = client.obstacle
-            ?? (isLeaderless(client) ? "a member without a leader" : nil)
+            ?? (wasLeaderless ? "a member without a leader" : nil)
         {
             Console.warn(
                 RowText.line("martlet: the saved state may be old, because it is from \(obstacle)"))
@@ -50,13 +55,8 @@ enum SnapshotSaveCommand {
     }
 
     /// A member passes health checks for an election timeout after losing its leader, but already sends local state.
-    private static func isLeaderless(_ client: ClusterClient) -> Bool {
-        do throws(CommandError) {
-            return (try client.call(.status, StatusRequest.empty) as DecodedStatusResponse).leader
-                == 0
-        } catch {
-            return false
-        }
+    private static func isLeaderless(_ client: ClusterClient) throws(CommandError) -> Bool {
+        (try client.call(.status, StatusRequest.empty) as DecodedStatusResponse).leader == 0
     }
 
     /// Writes the received parts and verifies the checksum; returns the length without the checksum.

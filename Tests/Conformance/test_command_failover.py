@@ -34,7 +34,7 @@ def hung() -> Iterator[str]:
 
 @contextmanager
 def limited(server: Server, *, serves: bool) -> Iterator[tuple[str, list[str]]]:
-    """An endpoint and the calls that it got. It relays snapshots and member lists, and hangs up at other calls.
+    """An endpoint and the calls that it got. It relays diagnostic calls, and hangs up at other calls.
 
     Like a member that does not serve, it withholds its SETTINGS until it has a request.
     """
@@ -66,7 +66,7 @@ def limited(server: Server, *, serves: bool) -> Iterator[tuple[str, list[str]]]:
                         continue
                     elif path.endswith("/Check"):
                         self.respond(stream, [bytes([8, 1 if serves else 2])])
-                    elif path.endswith(("/Snapshot", "/MemberList")):
+                    elif path.endswith(("/Snapshot", "/Status", "/MemberList")):
                         self.respond(stream, list(channel.unary_stream(path)(body[5:])))
                     else:
                         return
