@@ -114,7 +114,9 @@ final class ClusterClient {
         while true {
             round += 1
             if round > 2 { usleep(Self.pauseMicroseconds) }
-            guard let member = try connect(round: round, until: deadline) else { continue }
+            guard
+                let member = try connect(round: round, failed: Set(failures.keys), until: deadline)
+            else { continue }
             // Past the deadline, a member that has not failed yet is still tried: a hung one may have used up the time.
             if let failure = failures[member.index], MonotonicClock.nanoseconds >= deadline {
                 throw failure
@@ -141,7 +143,10 @@ final class ClusterClient {
                     throw Self.unrepeated(error)
                 }
                 // An idle connection may have been closed, or a token may have expired, with no fault of the member.
-                if isReused, Self.isStale(error) { continue }
+                if isReused, Self.isStale(error) {
+                    position = member.index
+                    continue
+                }
                 failures[member.index] = failure
                 if failures.count == endpoints.urls.count, MonotonicClock.nanoseconds >= deadline {
                     throw failure
@@ -151,13 +156,15 @@ final class ClusterClient {
     }
 
     /// Returns the open connection or a new one; nil if no member responds, but one may be restarting.
-    private func connect(round: UInt64, until deadline: UInt64) throws(ClientError) -> MemberSearch
+    private func connect(round: UInt64, failed: Set<Int>, until deadline: UInt64)
+        throws(ClientError) -> MemberSearch
         .Connection?
     {
         if let connection { return connection }
         do throws(ClientError) {
             let found = try MemberSearch.connect(
-                endpoints, from: position, graceNanoseconds: min(round, 4) * Self.graceNanoseconds)
+                endpoints, from: position, failed: failed,
+                graceNanoseconds: min(round, 4) * Self.graceNanoseconds)
             (connection, position, hasConnected) = (found, found.index, true)
             return found
         } catch {

@@ -26,9 +26,10 @@ enum MemberSearch {
     ///
     /// - Parameters:
     ///   - first: the position of the preferred endpoint; the others follow in their order.
+    ///   - failed: the positions of members that have already failed the call, which are only a fallback.
     ///   - graceNanoseconds: how long the last endpoint has before a member that does not serve is accepted.
     static func connect(
-        _ endpoints: EndpointFlags, from first: Int, graceNanoseconds: UInt64
+        _ endpoints: EndpointFlags, from first: Int, failed: Set<Int>, graceNanoseconds: UInt64
     ) throws(ClientError) -> Connection {
         let parallel = Parallel<Result<Connection, ClientError>>()
         let count = endpoints.urls.count
@@ -54,10 +55,17 @@ enum MemberSearch {
                     if !reasons.contains("\(error)") { reasons.append("\(error)") }
                 }
             }
-            if let serving = found.first(where: { $0.obstacle == nil }) { return serving }
+            if let serving = found.first(where: { $0.obstacle == nil && !failed.contains($0.index) }
+            ) {
+                return serving
+            }
             let isLate =
                 startedCount == count && MonotonicClock.nanoseconds >= lastStart + graceNanoseconds
-            if let fallback = found.first, isLate || doneCount == count { return fallback }
+            if let fallback = found.first(where: { $0.obstacle == nil }) ?? found.first,
+                isLate || doneCount == count
+            {
+                return fallback
+            }
             guard doneCount < count else {
                 throw .connection(reason: reasons.joined(separator: "; "))
             }

@@ -235,8 +235,12 @@ public final class GRPCClient {
     func checkStatus(of call: OpenCall) throws(ClientError) {
         let fields = call.fields
         guard let text = fields["grpc-status"] else {
-            let code = fields[":status"].map { "HTTP status \($0)" } ?? "the call was reset"
-            throw .protocolError(reason: "there is no gRPC status in the response: \(code)")
+            // Another member may serve a call that this one has reset.
+            guard let code = fields[":status"] else {
+                throw .connection(reason: "the server reset the call")
+            }
+            throw .protocolError(
+                reason: "there is no gRPC status in the response: HTTP status \(code)")
         }
         let code = UInt8(text).flatMap(GRPCCode.init(rawValue:)) ?? .unknown
         guard code != .ok else { return }
