@@ -131,7 +131,11 @@ import Testing
         }
         let older = Self.saved.replacing("3.5.0", with: "3.4.0")
         let dir = "{\"key\":\"/dir\",\"dir\":true,"
-        #expect(try Store(Self.saved, [update]).read() == Store(Self.saved).read())
+        // A request without any effect still sets the time from which TTLs continue.
+        let failing = request("PUT", "/1/missing") {
+            ($0.previousExists, $0.expiration) = (true, Self.end)
+        }
+        #expect(try Store(Self.saved, [update]).read() == Store(Self.saved, [failing]).read())
         let text = try Store(older, [update]).read()
         #expect(
             text.hasPrefix("8 ") && text.contains(dir + "\"expiration\":\"2026-01-01T00:00:00.5Z\"")

@@ -264,7 +264,7 @@ import Testing
         #expect(configuration.snapshotBytesPerSecond == 1000)
         #expect(configuration.logRetentionBytes == 0)
         #expect(configurationError("--martlet-log-retention-bytes=-1") != nil)
-        #expect(configurationError("--martlet-snapshot-bytes-per-second=1MB") != nil)
+        #expect(configurationError("--martlet-snapshot-bytes-per-second=fast") != nil)
         #expect(try loadConfiguration("--max-learners=1001").configuration.maxLearners == 1000)
     }
 
