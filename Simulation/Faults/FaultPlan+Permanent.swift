@@ -6,12 +6,17 @@ import Storage
 
 /// The fault of a machine outside the healed quorum; `deaf` blocks inbound traffic and `mute` outbound.
 enum PermanentFault: CaseIterable {
-    case down, paused, cut, deaf, mute, slowDisk, slowProcess
+    case down, paused, cut, deaf, mute, slowDisk, slowProcess, fullDisk
+    /// Heartbeats arrive, but entries do not.
+    case noEntries
+    /// Only the link to the leader is cut.
+    case leaderLink
 }
 
 extension FaultPlan {
     /// Injects a random fault that lasts until `healPermanentFaults`.
-    func breakPermanently(_ node: SimulatedNode, by random: inout RandomStream) {
+    @discardableResult
+    func breakPermanently(_ node: SimulatedNode, by random: inout RandomStream) -> PermanentFault {
         let kind = random.pick(PermanentFault.allCases) ?? .down
         let resets = random.chance(percent: 50)
         let others = world.nodes.indices.filter { $0 != node.machine }
@@ -33,9 +38,19 @@ extension FaultPlan {
         case .mute: cutPermanently(others.map { (node.machine, $0) }, resets)
         case .slowDisk: node.disk.faults.syncMicroseconds = .seconds(1)
         case .slowProcess: node.turnMicroseconds = .milliseconds(200)
+        case .fullDisk: node.disk.faults.capacityBytes = node.disk.usedBytes
+        case .noEntries:
+            for other in others {
+                world.network.filters[Network.pathIndex(other, node.machine)] = [.appends]
+            }
+        case .leaderLink:
+            let other =
+                others.first { world.nodes[$0] === world.clients.operators.leader } ?? others[0]
+            cutPermanently([(node.machine, other), (other, node.machine)], resets)
         }
         // If the machine was down, start it, so that it shows the chosen fault.
         if kind != .down { world.start(node) }
+        return kind
     }
 
     private func cutPermanently(_ links: [(from: Int, to: Int)], _ resets: Bool) {
@@ -56,6 +71,9 @@ extension FaultPlan {
         world.note(.healed, -1, 1)
         world.network.healAll()
         for node in world.nodes {
+            for other in world.nodes.indices {
+                world.network.filters[Network.pathIndex(other, node.machine)] = []
+            }
             node.isHeldDown = false
             node.disk.faults = DiskFaults()
             node.turnMicroseconds = 0

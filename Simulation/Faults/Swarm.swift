@@ -168,6 +168,14 @@ enum Swarm {
         setup.hasAutomaticMembership = random.chance(perMillion: share)
         // A scale-down is slow: it removes one member at a time, each only after the leader has been connected a while.
         if setup.hasAutomaticMembership { setup.livenessMicroseconds += .seconds(120) }
+        guard setup.hasAutomaticMembership, let range = scenario.spares else { return }
+        setup.voterReplacementMilliseconds = max(1, random.within(range) / 1000)
+        setup.preferenceMilliseconds = World.preferenceMilliseconds
+        if random.chance(percent: 50) {
+            setup.failureDomains = (0..<MembershipOperator.machinesMax).map { _ in
+                "d\(random.below(3))"
+            }
+        }
     }
 
     private static func comesFromEtcd(_ scenario: Scenario, _ seed: UInt64) -> Bool {

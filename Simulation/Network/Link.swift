@@ -12,10 +12,12 @@ enum Packet {
     case requests([UInt8])
     /// Responses to forwarded requests.
     case responses([UInt8])
+    case beacon([UInt8])
 
     var bytes: [UInt8] {
         switch self {
-        case .raft(let bytes, _), .requests(let bytes), .responses(let bytes): bytes
+        case .raft(let bytes, _), .requests(let bytes), .responses(let bytes), .beacon(let bytes):
+            bytes
         }
     }
 }

@@ -107,6 +107,13 @@ final class Network {
         }
     }
 
+    func send(_ beacon: HealthBeacon, from process: MemberProcess, to member: MemberID) {
+        guard let to = world.machine(of: member.rawValue) else { return }
+        let link = link(process.node.machine, to, .forward)
+        guard link.checksTerm, link.inFlight < settings.capacity else { return }
+        transmit(.beacon(beacon.encoded()), on: link, isOutbound: true)
+    }
+
     /// Forwards requests; those that cannot be sent are reported to the sender as `forwardRefused`.
     func forward(_ requests: [ForwardedRequest], from process: MemberProcess, to member: UInt64) {
         guard let to = world.machine(of: member) else {
@@ -254,6 +261,8 @@ final class Network {
                 }
                 guard message.to == process.node.identity.member else { return }
                 process.add(message, stamp: fields.stamp, byteCount: bytes.count)
+            case .beacon(let bytes):
+                process.add(.beacon(try HealthBeacon(decoding: bytes), from: MemberID(member)))
             case .requests(let bytes):
                 try receiveRequests(bytes, from: member, by: process)
             case .responses(let bytes):

@@ -68,7 +68,8 @@ final class MemberProcess: MemberHost {
     private var isGateCheckScheduled = false
     /// False once shutdown has begun.
     var acceptsCalls = true
-    var servesClients: Bool { gateState == .open && acceptsCalls }
+    var hasOpenPorts: Bool { gateState == .open && acceptsCalls }
+    var servesClients: Bool { hasOpenPorts && !replica.monitor.health.turnsClientsAway }
     private enum GateState { case closed, begun, open }
     // State of the log writer and the checkpointer (MemberProcess+Disk.swift).
     var hasLogWriter = false
@@ -355,7 +356,7 @@ extension ReplicaSettings {
             executor.predatesQuotaRules = true
             executor.acceptedFormat = .plain
             readClocks = nil
-            (quorumFirstMilliseconds, leaderPriority) = (0, 0)
+            (quorumFirstMilliseconds, leaderPriority, voting) = (0, 0, .fixed)
         }
 
         fileprivate mutating func apply(
@@ -393,6 +394,9 @@ extension ReplicaSettings {
         makeDetector = setup.makeDetector
         leaderPriority = setup.priorities.dropFirst(node.machine).first ?? 0
         preferenceMilliseconds = setup.preferenceMilliseconds ?? preferenceMilliseconds
+        if setup.hasAutomaticMembership { voting = .movable }
+        voterReplacementMilliseconds = setup.voterReplacementMilliseconds ?? 0
+        failureDomain = setup.failureDomains.dropFirst(node.machine).first ?? ""
     }
 }
 

@@ -41,6 +41,10 @@ final class ProcessOutput: ReplicaOutput {
         traffic[slot(of: message.to)].add(message)
     }
 
+    func send(_ beacon: HealthBeacon, to member: MemberID) {
+        traffic[slot(of: member)].beacon = beacon
+    }
+
     func forward(_ requests: [ForwardedRequest], to member: MemberID) {
         traffic[slot(of: member)].requests += requests
     }
@@ -94,7 +98,8 @@ final class ProcessOutput: ReplicaOutput {
         world.marks.note(event)
         checkDisk(of: process.node, after: event)
         switch event {
-        case .corrupt, .repaired, .logCorrupt, .requestFailed, .diskFull, .compacted:
+        case .corrupt, .repaired, .logCorrupt, .requestFailed, .diskFull, .compacted,
+            .readinessChanged, .movingVote:
             world.note(.reported, process.node.machine, 0, 0, "\(event)")
         case .transferringLeadership(let target, let reason):
             let text =
@@ -139,6 +144,7 @@ final class ProcessOutput: ReplicaOutput {
         case .leaderChanged(term: _, leader: nil):
             world.network.lostLeader(process)
             world.awaitEnds(ofStreamsOn: process)
+        case .movingVote(let member, _): world.checkVoteChange(of: member, by: process)
         case .removed: process.ending = .removed
         case .stopped(let error): process.ending = .failed("\(error)")
         case .repaired(restarts: true): process.ending = .reinstall
@@ -146,7 +152,7 @@ final class ProcessOutput: ReplicaOutput {
             .repaired,
             .logCorrupt, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
             .format, .batchRepeated, .batchExceedsBudget, .quotaRuleReached, .quotaRuleChanged,
-            .compactionPaused:
+            .compactionPaused, .readinessChanged:
             break
         }
     }
@@ -199,6 +205,7 @@ final class ProcessOutput: ReplicaOutput {
             if !part.responses.isEmpty {
                 network.respond(part.responses, from: process, to: part.member.rawValue)
             }
+            if let beacon = part.beacon { network.send(beacon, from: process, to: part.member) }
             if part.isUnresponsive { network.announceStepDown(to: part.member, by: process) }
             part.removeAll()
             if traffic[slot].isEmpty { swap(&part, &traffic[slot]) }

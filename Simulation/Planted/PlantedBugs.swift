@@ -21,7 +21,7 @@ public struct PlantedBug: Sendable {
     /// All planted bugs; empty outside simulation builds.
     public static var all: [PlantedBug] {
         #if SIMULATION
-            return summaries.map { item in
+            return (summaries + healthBugs + spareBugs).map { item in
                 let found = focus.first { $0.names.contains(item.name) }?.scenarios ?? []
                 return PlantedBug(name: item.name, summary: item.summary, scenarios: found)
             }
@@ -53,6 +53,7 @@ public struct PlantedBug: Sendable {
             (["changeUnderway"], ["changes"]),
             (["eventsNotAdmitted", "transferInterleaves", "transferLosesEvent"], ["greedy"]),
             (["versionsUnbounded"], ["memory"]),
+            (healthBugs.map(\.name), ["sick"]), (spareBugs.map(\.name), ["spares"]),
             (
                 ["priorityIgnored", "equalPriorityPreferred", "requestedTransferUndone"],
                 ["priority"]

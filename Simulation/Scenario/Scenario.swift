@@ -45,6 +45,8 @@ public struct Scenario {
     var hasRandomDetector = false
     /// The range of the members' leader priorities; nil if all have the default.
     var priorities: ClosedRange<UInt64>?
+    /// The range of the time after which a spare replaces an unfit voter; nil if none does.
+    var spares: ClosedRange<UInt64>?
     /// Whether a run fails if a member that keeps running returns Unavailable during the fault phase.
     var requiresResponses = false
 

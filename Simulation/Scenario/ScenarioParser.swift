@@ -18,6 +18,7 @@
 //   quota-rules 20%                                 of the seeds have an operator who changes quota rules
 //   detector random                                 failure detectors give random verdicts
 //   priorities 0..2                                 each member has a leader priority in this range
+//   spares 1s..3s                                   a spare replaces a voter that is unfit for this long
 //   require responses                               no running member may return Unavailable
 //   workload kv clients=4 keys=8 put=40 get=40 txn=12 delete=8 think=20ms
 //   fault partition every 2s..10s last 1s..5s
@@ -99,6 +100,7 @@ public struct ScenarioParser {
             guard try line.only(rest) == "all" else { throw error("`faults` takes the word `all`") }
             scenario.keepsAllRules = true
         case "priorities": scenario.priorities = try line.range(try line.only(rest), .count)
+        case "spares": scenario.spares = try line.range(try line.only(rest), .time)
         case "detector":
             guard try line.only(rest) == "random" else {
                 throw error("`detector` takes the word `random`")
@@ -113,7 +115,7 @@ public struct ScenarioParser {
             throw error(
                 "unknown keyword `\(words[0])`: use members, duration, election, network, disk, clock, "
                     + "log, store, memory, buggify, upgrade, etcd, automatic-membership, detector, require, "
-                    + "priorities, quota-rules, workload, fault or faults"
+                    + "priorities, spares, quota-rules, workload, fault or faults"
             )
         }
         guard (1...9).contains(scenario.members.lowerBound), scenario.members.upperBound <= 9 else {

@@ -82,7 +82,8 @@ public final class Marks {
         case .repaired: reach(.pagesMended)
         case .leaderChanged, .readable, .stopped, .diskFull, .logCorrupt,
             .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards, .format,
-            .batchRepeated, .batchExceedsBudget, .quotaRuleChanged, .compactionPaused:
+            .batchRepeated, .batchExceedsBudget, .quotaRuleChanged, .compactionPaused,
+            .readinessChanged, .movingVote:
             break
         }
     }

@@ -46,6 +46,8 @@ extension World {
     // MARK: liveness
 
     /// Heals a quorum, and checks that it accepts a new write and serves all acknowledged writes.
+    ///
+    /// The other machines get lasting faults, and must serve or get out of the way.
     private func checkLiveness() {
         note(.phase, -1, 1, 0, "liveness")
         plan.heal()
@@ -55,8 +57,8 @@ extension World {
         faultRandom = RandomStream(seed: setup.seed, .faults, number: 2)
         let quorum = chooseQuorum()
         var random = RandomStream(seed: setup.seed, .faults, number: 1)
-        for node in nodes where !quorum.contains(node.machine) && !node.isRetired {
-            plan.breakPermanently(node, by: &random)
+        let sick = activeNodes.filter { !quorum.contains($0.machine) }.map {
+            (node: $0, fault: plan.breakPermanently($0, by: &random))
         }
         for machine in quorum { start(nodes[machine]) }
         var isServed = false
@@ -67,6 +69,7 @@ extension World {
         // Stop the clients before reading: a member that is far behind might never catch up while they keep writing.
         clients.stop()
         checkReadable(quorum)
+        if failure == nil { checkSickMembers(sick, beside: quorum) }
     }
 
     /// Checks that each healed voter responds to a read of all keys; the history checkers verify the results.
@@ -239,6 +242,7 @@ extension World {
         guard failure == nil else { return }
         checkFailover()
         if failure == nil { checkPriorities() }
+        if failure == nil { checkSpares() }
         guard failure == nil else { return }
         let healed = now
         awaitLeaseExpiry(since: healed)

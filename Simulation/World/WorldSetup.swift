@@ -76,6 +76,10 @@ struct WorldSetup {
     var priorities: [Int32] = []
     /// Replaces `ReplicaSettings.preferenceMilliseconds`.
     var preferenceMilliseconds: UInt64?
+    /// Nil unless spares replace voters.
+    var voterReplacementMilliseconds: UInt64?
+    /// By machine; empty if the members name none.
+    var failureDomains: [String] = []
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
     /// The switch that turns off the failure detectors' random verdicts; nil if they are not randomized.
     var randomDetectors: RandomDetector.Switch?

@@ -19,11 +19,15 @@ public struct RPCMethod: Sendable {
     public var kind: RPCKind
     /// Whether calls may stay open indefinitely; a draining listener cancels such calls.
     public var isLongLived: Bool
+    /// Whether calls are served even while the server turns clients away.
+    public var isDiagnostic: Bool
 
     /// Describes a method.
-    public init(path: String, kind: RPCKind, isLongLived: Bool = false) {
+    public init(path: String, kind: RPCKind, isLongLived: Bool = false, isDiagnostic: Bool = false)
+    {
         self.path = path
         self.kind = kind
         self.isLongLived = isLongLived
+        self.isDiagnostic = isDiagnostic
     }
 }

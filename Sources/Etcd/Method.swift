@@ -104,6 +104,14 @@ package enum Method: Int, CaseIterable, Sendable {
         }
     }
 
+    /// Whether `martlet status` or `martlet snapshot save` needs the method on a member that turns clients away.
+    private var isDiagnostic: Bool {
+        switch self {
+        case .authenticate, .status, .snapshot, .memberList, .report, .bundle, .healthCheck: true
+        default: false
+        }
+    }
+
     /// The size limit for cluster and maintenance requests, which carry no keys or values; nil for all other methods.
     ///
     /// Once parsed, the URLs or version string in such a request can take 40 times their encoded size.
@@ -121,6 +129,10 @@ package enum Method: Int, CaseIterable, Sendable {
 
     /// The routing table for Transport.
     package static var table: [RPCMethod] {
-        allCases.map { RPCMethod(path: $0.path, kind: $0.kind, isLongLived: $0.isLongLived) }
+        allCases.map {
+            RPCMethod(
+                path: $0.path, kind: $0.kind, isLongLived: $0.isLongLived,
+                isDiagnostic: $0.isDiagnostic)
+        }
     }
 }

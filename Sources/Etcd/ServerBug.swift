@@ -185,6 +185,24 @@
         case equalPriorityPreferred
         /// A leader that an operator has chosen gives way at once.
         case requestedTransferUndone
+        /// A member without a leader reports that it is ready.
+        case isolationUnnoticed
+        /// A member that gets no entries reports that it is ready.
+        case lagUnnoticed
+        /// A member that cannot serve keeps its clients, although its peers serve.
+        case sickMemberKeepsClients
+        /// An isolated member turns its clients away.
+        case closedWithoutEvidence
+        /// A member that has recovered still turns its clients away.
+        case neverReopens
+        /// A leader stays although another voter reaches more members.
+        case cutLinkIgnored
+        /// A spare never replaces a dead voter.
+        case spareIgnored
+        /// An unfit voter is demoted before its spare is promoted.
+        case demotionFirst
+        /// Votes are assigned without regard to failure domains.
+        case domainsIgnored
         /// A new leader does not count the changes that followed the stored usage of the quota rules.
         case quotaSkipsUnstoredChanges
         /// Compaction subtracts changes from a quota rule that has not counted them yet.

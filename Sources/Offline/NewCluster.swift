@@ -57,6 +57,7 @@ package struct NewCluster: Equatable {
         try meta.remove(.declaredMembers)
         try meta.remove(.declaredVersion)
         try meta.remove(.declaredPodsStart)
+        try meta.remove(.spareSupporters)
     }
 
     /// The same members with a cluster ID that also depends on the restored content.

@@ -19,7 +19,7 @@ enum ScenarioFiles {
         "isolated", "kv", "large", "lease", "members", "memory", "network", "processes", "quota",
         "priority", "quota-rules", "reelection",
         "repair",
-        "rolling", "single", "slow", "snapshot", "v2", "values", "watch",
+        "rolling", "sick", "single", "slow", "snapshot", "spares", "v2", "values", "watch",
     ]
 
     /// A scenario of the repository.

@@ -138,7 +138,7 @@ struct PeerRefusalTests {
     func newerMember() throws {
         let two = try PeerTestMember(2)
         let raw = try BlockingClient(port: two.listen().port)
-        try raw.write(hello { $0.newestVersion = 9 })
+        try raw.write(hello { $0.newestVersion += 1 })
         let response = try response(raw.read())
         #expect(response?.refusal == nil && response?.memberID == 2)
         #expect(response?.version == PeerHello.versions.upperBound)

@@ -189,6 +189,8 @@ extension ForwardedRequestFields {
             set(.memberReplace, message)
             self.nonce = nonce
         case .declareMembers(let message): set(.declareMembers, message)
+        // The next leader decides for itself, so a deposed one sends a mere query.
+        case .assignVotes: set(.declareMembers, DeclareMembersRequest.with { $0.count = -1 })
         case .auth(let command): set(command)
         case .v2(let command): set(extended: .v2, command)
         case .control(.format(let message)): set(extended: .format, message)

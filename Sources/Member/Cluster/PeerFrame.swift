@@ -19,6 +19,8 @@ package enum PeerFrame: UInt8 {
 
     /// The first protocol version in which a leader refuses requests that were forwarded in another term.
     package static let forwardChecksTerm: UInt16 = 9
+    /// The first protocol version in which the forward channel accepts `beacon`.
+    package static let forwardTakesBeacons: UInt16 = 10
 
     /// The newest store format that a member with this protocol version can read.
     package static func newestFormat(ofVersion version: UInt16) -> StoreFormat {
@@ -71,4 +73,6 @@ package enum PeerFrame: UInt8 {
     /// Log channel: requests a `MemberReport`, which is returned in a `report` frame.
     case reportRequest = 24
     case report = 25
+    /// Forward channel, where it does not queue behind entries: a `HealthBeacon`.
+    case beacon = 26
 }

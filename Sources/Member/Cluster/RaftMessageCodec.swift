@@ -6,7 +6,7 @@
 //   16 the newest store format that the sender accepts, minus one  17* the receipts of an entry (Receipt.swift)
 //   18 the sender's memory limit in MiB  19 its free disk space in MiB, plus one  20 whether it has a long read
 //   21 its leader priority  22 whether it is unfit to lead  23 whether a leadership transfer is routine
-//   24 the number of voters to which it has no connection
+//   24 the number of voters to which it has no connection  25 whether a fault causes the transfer  26 its voting policy
 
 internal import Etcd
 package import Raft
@@ -30,8 +30,8 @@ package struct SenderStamp: Hashable, Sendable {
     var hasLongReader = false
     /// Set only on responses to heartbeats and votes; a new leader sends its first heartbeat an interval later.
     var candidacy = Candidacy()
-    /// On a request to take over, whether the sender only leaves or gives way to a priority (`LeaderPreference`).
-    var isRoutineTransfer = false
+    /// Set only on a request to take over.
+    var transferCause = TransferCause.request
 }
 
 /// A Raft message as it is sent: its fields, its entries, and the sender's stamp.
@@ -98,8 +98,11 @@ package struct RaftMessageFields: WireMessage, Hashable {
             case 20: stamp.hasLongReader = try reader.bool(field)
             case 21: stamp.candidacy.priority = try reader.int32(field)
             case 22: stamp.candidacy.isUnfit = try reader.bool(field)
-            case 23: stamp.isRoutineTransfer = try reader.bool(field)
+            case 23: if try reader.bool(field) { stamp.transferCause = .routine }
             case 24: stamp.candidacy.unreachedCount = UInt8(clamping: try reader.uint64(field))
+            case 25: if try reader.bool(field) { stamp.transferCause = .fault }
+            case 26:
+                stamp.candidacy.voting = VotingPolicy(rawValue: try reader.uint64(field)) ?? .fixed
             default: try reader.skip(field)
             }
         }
@@ -128,8 +131,10 @@ package struct RaftMessageFields: WireMessage, Hashable {
         writer.bool(20, stamp.hasLongReader)
         writer.int32(21, stamp.candidacy.priority)
         writer.bool(22, stamp.candidacy.isUnfit)
-        writer.bool(23, stamp.isRoutineTransfer)
+        writer.bool(23, stamp.transferCause == .routine)
         writer.uint64(24, UInt64(stamp.candidacy.unreachedCount))
+        writer.bool(25, stamp.transferCause == .fault)
+        writer.uint64(26, stamp.candidacy.voting.rawValue)
     }
 }
 

@@ -8,6 +8,7 @@ package struct PeerTraffic {
     package var messages: [Message] = []
     package var requests: [ForwardedRequest] = []
     package var responses: [ForwardedResponse] = []
+    package var beacon: HealthBeacon?
     /// Whether this member has stepped down as leader without hearing from the peer, which may still receive from it.
     package var isUnresponsive = false
 
@@ -21,12 +22,13 @@ package struct PeerTraffic {
 
     package var isEmpty: Bool {
         messages.isEmpty && requests.isEmpty && responses.isEmpty && !isUnresponsive
+            && beacon == nil
     }
 
     package mutating func removeAll() {
         messages.removeAllForReuse()
         requests.removeAllForReuse()
         responses.removeAllForReuse()
-        isUnresponsive = false
+        (isUnresponsive, beacon) = (false, nil)
     }
 }

@@ -1,4 +1,4 @@
-// LeaderPreference.swift: when a leader gives way to a member with a higher priority.
+// LeaderPreference.swift: when a leader gives way to a member that reaches more peers, or has a higher priority.
 // Belongs here: who is fit, and the waits that prevent flapping. Never here: the transfer (TransferCoordinator.swift).
 //
 // Priorities play no part in elections, so they cannot prevent one. Only a leader acts on them, by a transfer.
@@ -14,6 +14,7 @@ struct Candidacy: Hashable, Sendable {
     var isUnfit = false
     /// The number of voters to which it has no connection, and which it could therefore not lead.
     var unreachedCount: UInt8 = 0
+    var voting = VotingPolicy.fixed
 }
 
 /// One member's view of the other members' claims to leadership.
@@ -24,32 +25,46 @@ struct LeaderPreference {
         /// The leader's last index at some time, which the member has to reach soon after.
         var goal: (index: LogIndex, since: Tick)?
         var healthySince: Tick?
+        /// The last term in which it said that it is unfit to lead.
+        var unfitTerm: Term?
+        /// Since when it reaches every member that the leader does, and another.
+        var reachesMoreSince: Tick?
+        var backoff = LeaderBackoff()
     }
-
-    // These times are multiples of `ReplicaSettings.preferenceMilliseconds`.
-    /// How long a leader stays that an operator, or a fault of its predecessor, has chosen.
-    private static let holdFactor: UInt64 = 30
-    /// Each attempt doubles the wait for the next, until there has been none for `forgetFactor`.
-    private static let doublingsMax = 5
-    private static let forgetFactor: UInt64 = 360
 
     private let settings: ReplicaSettings
     // Looked up by member, never iterated.
     private var peers: [MemberID: Peer] = [:]
     /// The term in which `peers` was last checked.
     private var term = Term.zero
-    /// The term in which an operator, or a fault of its predecessor, has made this member the leader, and when.
-    private var held: (term: Term, since: Tick)?
-    private var lastAttempt = Tick(milliseconds: 0)
-    /// The number of recent transfers for a priority.
+    /// The term in which an operator has made this member the leader, and until when priorities do not undo that.
+    private var held: (term: Term, end: Tick)?
+    /// The number of transfers for a priority since the start.
     private(set) var attemptCount = 0
 
     init(_ settings: ReplicaSettings) { self.settings = settings }
 
+    private var unit: UInt64 { settings.preferenceMilliseconds }
+
     func candidacy(of member: MemberID) -> Candidacy { peers[member]?.candidacy ?? Candidacy() }
 
-    /// Keeps this member from giving way for a while, if it leads in `term`.
-    mutating func hold(in term: Term, now: Tick) { held = (term, now) }
+    /// The milliseconds for which a member is still passed over.
+    func backoff(of member: MemberID, now: Tick) -> UInt64 {
+        peers[member]?.backoff.end.since(now) ?? 0
+    }
+
+    mutating func noteTransfer(to member: MemberID, now: Tick) {
+        let unit = unit
+        peers[member, default: Peer()].backoff.noteTransfer(unit: unit, now: now)
+    }
+
+    /// Keeps this member from giving way to a priority for a while, if it leads in `term`.
+    mutating func hold(in term: Term, now: Tick) {
+        #if SIMULATION
+            if ServerBug.requestedTransferUndone.isPlanted { return }
+        #endif
+        held = (term, now.advanced(milliseconds: LeaderBackoff.unitsMax * unit))
+    }
 
     mutating func note(_ message: Message, stamp: SenderStamp, now: Tick) {
         switch message.body {
@@ -57,48 +72,76 @@ struct LeaderPreference {
             var peer = peers[message.from] ?? Peer()
             (peer.candidacy, peer.heard) = (stamp.candidacy, now)
             peer.candidacy.isUnfit = peer.candidacy.isUnfit || stamp.isDiskFull
+            if peer.candidacy.isUnfit { peer.unfitTerm = message.term }
             peers[message.from] = peer
-        case .timeoutNow where !stamp.isRoutineTransfer:
+        case .timeoutNow where stamp.transferCause == .request:
             hold(in: Term(message.term.rawValue + 1), now: now)
+        case .timeoutNow:
+            // A member that is about to stop still looks healthy.
+            let length = stamp.transferCause == .fault ? LeaderBackoff.unitsMax * unit : unit
+            peers[message.from, default: Peer()].backoff.extend(
+                to: now.advanced(milliseconds: length))
         default: break
         }
     }
 
     /// Returns the member to which this leader should transfer now, if any; called once per heartbeat interval.
-    mutating func successor(on node: RaftNode, now: Tick)
-        -> MemberID?
+    mutating func successor(on node: RaftNode, monitor: HealthMonitor, now: Tick)
+        -> (member: MemberID, reason: String)?
     {
-        let unit = settings.preferenceMilliseconds
-        if now.since(lastAttempt) > Self.forgetFactor * unit { attemptCount = 0 }
         let isNewTerm = exchange(&term, with: node.term) != term
-        var best: (member: MemberID, priority: Int32, healthySince: Tick)?
+        let isHeld = held.map { $0.term == term && now < $0.end } ?? false
+        var best: (member: MemberID, merit: (gain: Int, priority: Int32))?
         for voter in node.membership.voters where voter != node.id {
-            guard var peer = peers[voter], outranksLeader(peer.candidacy) else { continue }
-            if isNewTerm { (peer.goal, peer.healthySince) = (nil, nil) }
+            guard var peer = peers[voter] else { continue }
+            if isNewTerm { (peer.goal, peer.healthySince, peer.reachesMoreSince) = (nil, nil, nil) }
             check(&peer, node.progress(of: voter), last: node.last.index, now: now)
-            let unreachedCount = node.membership.voters.count {
-                $0 != node.id && !node.isResponsive($0)
-            }
-            // The member would cut off a voter that this leader serves.
-            if peer.candidacy.unreachedCount > unreachedCount { peer.healthySince = nil }
+            let gain = gain(under: voter, on: node, monitor: monitor)
+            if gain < 0 { peer.healthySince = nil }
+            peer.reachesMoreSince = gain > 0 ? peer.reachesMoreSince ?? now : nil
             peers[voter] = peer
-            guard let healthy = peer.healthySince,
-                best.map({ $0.priority < peer.candidacy.priority }) ?? true
-            else { continue }
-            best = (voter, peer.candidacy.priority, healthy)
+            guard let healthy = peer.healthySince else { continue }
+            let isBackedOff = now < peer.backoff.end
+            // Members notice at different moments that another has died or returned.
+            let bridges =
+                now.since(peer.reachesMoreSince ?? now) >= (isBackedOff ? unit : 0) + 2
+                * HealthLimits.beacon
+            // Beacons show a new leader who was healthy before its election.
+            let isProven =
+                peer.unfitTerm != term
+                && monitor[voter]?.isStable(for: unit, at: monitor.time) == true
+            let isPreferred =
+                !isHeld && !isBackedOff && outranksLeader(peer.candidacy)
+                && now.since(healthy) >= (isProven ? unit / 10 : unit)
+            let merit = (bridges ? gain : 0, peer.candidacy.priority)
+            if bridges || isPreferred, best.map({ $0.merit < merit }) ?? true {
+                best = (voter, merit)
+            }
         }
+        guard let best else { return nil }
+        noteTransfer(to: best.member, now: now)
+        peers[best.member]?.reachesMoreSince = nil
+        guard best.merit.gain == 0 else {
+            return (best.member, "that member reaches members that this one does not")
+        }
+        attemptCount += 1
+        return (best.member, "that member has a higher priority")
+    }
+
+    /// How many more members a voter could lead than this leader; negative if it would cut one off.
+    private func gain(under voter: MemberID, on node: RaftNode, monitor: HealthMonitor) -> Int {
+        // Members of older releases appear only in this count.
+        let unreachedCount = node.membership.voters.count {
+            $0 != node.id && !node.isResponsive($0)
+        }
+        guard candidacy(of: voter).unreachedCount <= unreachedCount else { return -1 }
+        guard let theirs = monitor[voter]?.freshBeacon(at: monitor.time)?.reached else { return 0 }
+        let own = monitor.reached
+        guard own.allSatisfy({ $0 == voter || theirs.contains($0) }) else { return -1 }
         #if SIMULATION
-            if ServerBug.requestedTransferUndone.isPlanted { held = nil }
+            if ServerBug.cutLinkIgnored.isPlanted { return 0 }
         #endif
-        if let held, held.term == term, now.since(held.since) < Self.holdFactor * unit {
-            return nil
-        }
-        guard let best,
-            now.since(max(best.healthySince, lastAttempt)) >= unit
-                << min(attemptCount, Self.doublingsMax)
-        else { return nil }
-        (attemptCount, lastAttempt) = (attemptCount + 1, now)
-        return best.member
+        return theirs.count { !own.contains($0) && monitor[$0] != nil && !node.isResponsive($0) }
     }
 
     private func outranksLeader(_ candidacy: Candidacy) -> Bool {

@@ -5,7 +5,16 @@
 internal import Etcd
 internal import Raft
 
-/// The leadership transfer in progress, and the targets of earlier ones.
+/// Why a leader gives way, which tells its successor how soon the leadership may move again.
+package enum TransferCause: Sendable {
+    /// An operator chose the successor; older releases say the same of a fault.
+    case request
+    /// The leader is leaving, or the successor is better placed.
+    case routine
+    case fault
+}
+
+/// The leadership transfer in progress.
 struct LeadershipTransfers {
     /// The maximum number of requests that may wait for a transfer.
     private static let callersMax = 100
@@ -14,8 +23,6 @@ struct LeadershipTransfers {
     typealias Caller = (origin: RequestOrigin, target: MemberID)
 
     private var current: (began: Tick, callers: [Caller])?
-    /// The targets that `transferLeadershipToBest` chose, most recent last.
-    private var previousTargets: [MemberID] = []
     /// When the leader next checks whether it should transfer leadership.
     private var nextCheck = Tick(milliseconds: 0)
 
@@ -45,21 +52,5 @@ struct LeadershipTransfers {
         guard now >= nextCheck else { return false }
         nextCheck = now.advanced(milliseconds: pause)
         return true
-    }
-
-    /// A tie-breaker among equally suitable targets; the lowest rank is preferred.
-    ///
-    /// Previous targets rank last: they gave leadership back, so they may have the same problem as this member.
-    func rank(of member: MemberID) -> Int { previousTargets.firstIndex(of: member) ?? -1 }
-
-    /// Records the target that `transferLeadershipToBest` chose.
-    mutating func note(successor: MemberID) {
-        previousTargets.removeAll { $0 == successor }
-        previousTargets.append(successor)
-    }
-
-    /// Forgets previous targets that are no longer voters.
-    mutating func forget(allBut voters: [MemberID]) {
-        previousTargets.removeAll { !voters.contains($0) }
     }
 }

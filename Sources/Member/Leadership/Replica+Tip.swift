@@ -46,6 +46,8 @@ extension Replica {
         executor.allowance.clock = { [unowned self] in output.processorMilliseconds }
         executor.allowance.elapsedClock = { [unowned self] in output.turnMilliseconds.total }
         executor.clusterView = { [unowned self] in members.clusterView }
+        executor.dueVoteChange = { [unowned self] in takeVoteChange() }
+        executor.neverVotes = votes.neverVotes
         executor.isAnyDiskNearlyFull = { [unowned self] in
             resources.diskSpace.isAnyNearlyFull(of: $0)
         }

@@ -14,8 +14,8 @@ extension Replica {
     }
 
     /// Transfers leadership to the best-suited responsive voter, if there is one.
-    package func transferLeadershipToBest(reason: String, isRoutine: Bool = false) {
-        if let input = transfer.beginToBest(reason: reason, isRoutine: isRoutine) {
+    package func transferLeadershipToBest(reason: String, cause: TransferCause = .fault) {
+        if let input = transfer.beginToBest(reason: reason, cause: cause) {
             stepOrStop(input)
         }
     }

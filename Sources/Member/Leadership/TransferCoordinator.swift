@@ -14,18 +14,19 @@ final class TransferCoordinator: ReplicaPart {
     private let resources: ResourceMonitor
     private let members: MemberTracker
     private let saver: LogSaver
+    private let monitor: HealthMonitor
     private var nextAnnouncement = Tick(milliseconds: 0)
     private var transfers = LeadershipTransfers()
     private(set) var preference: LeaderPreference
 
     init(
         _ context: ReplicaContext, responder: Responder, resources: ResourceMonitor,
-        members: MemberTracker, saver: LogSaver
+        members: MemberTracker, saver: LogSaver, monitor: HealthMonitor
     ) {
         self.context = context
         self.responder = responder
         self.resources = resources
-        (self.members, self.saver) = (members, saver)
+        (self.members, self.saver, self.monitor) = (members, saver, monitor)
         preference = LeaderPreference(context.settings)
     }
 
@@ -69,23 +70,21 @@ final class TransferCoordinator: ReplicaPart {
         let hasSlowDisk = saver.latencyMilliseconds > settings.electionTimeoutMilliseconds / 2
         status.candidacy = Candidacy(
             priority: settings.leaderPriority,
-            isUnfit: hasSlowDisk || status.isStalled || status.hasLocalCorruption
-                || status.cannotForward,
-            unreachedCount: UInt8(clamping: unreached))
+            isUnfit: hasSlowDisk || status.health != MemberHealth() || settings.voting == .never,
+            unreachedCount: UInt8(clamping: unreached), voting: settings.voting)
     }
 
-    /// Begins a transfer to a member with a higher priority, if that is due.
+    /// Begins a transfer to a member that reaches more peers or has a higher priority, if that is due.
     func beginToPreferred() -> Input? {
         guard !transfers.isInProgress,
-            let member = preference.successor(on: node, now: now)
+            let (member, reason) = preference.successor(on: node, monitor: monitor, now: now)
         else { return nil }
-        return begin(to: member, reason: "that member has a higher priority", isRoutine: true)
+        return begin(to: member, reason: reason, cause: .routine)
     }
 
     /// Begins a transfer to the best-suited responsive voter, if there is one.
-    func beginToBest(reason: String, isRoutine: Bool) -> Input? {
+    func beginToBest(reason: String, cause: TransferCause) -> Input? {
         guard node.role == .leader, !transfers.isInProgress else { return nil }
-        transfers.forget(allBut: node.membership.voters)
         var best: (member: MemberID, merit: (Int, Int, Int32, Int, LogIndex))?
         for voter in node.membership.voters where voter != node.id {
             guard let progress = node.progress(of: voter), progress.isActive else { continue }
@@ -99,24 +98,23 @@ final class TransferCoordinator: ReplicaPart {
             let isReady = node.isResponsive(voter) && lag <= ReplicaLimits.bytesPerBatchMax
             let priority = isReady ? candidacy.priority : .min
             // After a fault, a target that has given the leadership back must not get it again for its priority.
-            let rank = -transfers.rank(of: voter)
+            let rank = -Int(preference.backoff(of: voter, now: now))
             let merit = (
-                isBehind ? 0 : 1, isRoutine ? 0 : rank, priority, rank,
+                isBehind ? 0 : 1, cause == .fault ? rank : 0, priority, rank,
                 progress.match
             )
             if best.map({ $0.merit < merit }) ?? true { best = (voter, merit) }
         }
         guard let best else { return nil }
-        transfers.note(successor: best.member)
-        return begin(to: best.member, reason: reason, isRoutine: isRoutine)
+        preference.noteTransfer(to: best.member, now: now)
+        return begin(to: best.member, reason: reason, cause: cause)
     }
 
-    /// - Parameter isRoutine: whether a member with a higher priority may soon take over from the target.
     func begin(
         to target: MemberID, for callers: [LeadershipTransfers.Caller] = [], reason: String,
-        isRoutine: Bool = false
+        cause: TransferCause = .request
     ) -> Input {
-        status.isRoutineTransfer = isRoutine
+        status.transferCause = cause
         transfers.begin(now: now, for: callers)
         output.report(.transferringLeadership(to: target, reason: reason))
         return .transferLeadership(to: target)

@@ -66,7 +66,7 @@ package struct DesiredMembership: Sendable {
     ///
     /// - Parameters:
     ///   - down: the members that are not connected to the leader.
-    ///   - responsive: the members that respond to the leader.
+    ///   - responsive: the members that respond to the leader and may vote.
     package func nextToRemove(down: [MemberID], responsive: [MemberID]) -> MemberRow? {
         let surplus = surplus
         // Remove disconnected members first, which shrinks the quorum for the next removal.
@@ -129,7 +129,7 @@ package struct DesiredMembership: Sendable {
         return ready.first
     }
 
-    private static func isBefore(_ left: MemberRow, _ right: MemberRow) -> Bool {
+    static func isBefore(_ left: MemberRow, _ right: MemberRow) -> Bool {
         // A member that was added manually and never started sorts last, so it is removed first.
         guard left.name.isEmpty == right.name.isEmpty else { return right.name.isEmpty }
         let (first, second) = (parts(of: left.name), parts(of: right.name))

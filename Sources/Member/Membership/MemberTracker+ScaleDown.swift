@@ -14,13 +14,15 @@ extension MemberTracker {
     }
 
     /// How to remove the next member beyond the desired cluster size; nil while the remaining members need it.
-    func nextScaleDownStep() -> ScaleDownStep? {
+    ///
+    /// - Parameter isEligible: whether a learner could be promoted, so that it is worth waiting for.
+    func nextScaleDownStep(isEligible: (MemberID) -> Bool) -> ScaleDownStep? {
         guard settings.hasAutomaticMembership else { return nil }
         let own = settings.identity.member
         let view = clusterView
         let others = published.rows.map(\.member).filter { $0 != own }
         let down = others.filter { view.contact(with: $0) == .none }
-        let responsive = others.filter { view.contact(with: $0).isResponsive }
+        let responsive = others.filter { view.contact(with: $0).isResponsive && isEligible($0) }
         var next = published.desiredMembership.nextToRemove(
             down: down, responsive: responsive)
         #if SIMULATION

@@ -28,12 +28,15 @@ final class MemberTracker: ReplicaPart {
         let rows: [MemberRow]
         let removed: [MemberID]
         let declared: DeclaredMembers
+        let supporters: [MemberID]
         do throws(StorageError) {
-            (rows, removed, declared) = try store.read { (reader, _) throws(StorageError) in
+            (rows, removed, declared, supporters) = try store.read {
+                (reader, _) throws(StorageError) in
                 (
                     try MemberTable(connection: reader.connection).all(),
                     try RemovedMemberTable(connection: reader.connection).all().map(MemberID.init),
-                    try DeclaredMembers(MetaTable(connection: reader.connection))
+                    try DeclaredMembers(MetaTable(connection: reader.connection)),
+                    try MetaTable(connection: reader.connection).spareSupporters()
                 )
             }
         } catch {
@@ -45,6 +48,7 @@ final class MemberTracker: ReplicaPart {
             settings.initialMembers.count <= 1 && published.gainsFirstPeer(in: rows)
         if endsSingleNode || published.hasMoved(in: rows) { try saver.saveCommit() }
         let isRemoved = published.update(rows, removed: removed, declared: declared)
+        published.supporters = supporters
         status.desiredSize = declared.count
         output.report(.membersChanged(rows, removed: removed))
         if isRemoved { output.report(.removed) }
@@ -92,20 +96,26 @@ final class MemberTracker: ReplicaPart {
     }
 
     /// Chooses a caught-up learner: one that was added as a future voter, or any if automatic promotion is on.
-    func learnerToPromote() -> MemberID? {
-        let mark = published.promotionMark(
-            commit: node.commit, now: now, age: settings.electionTimeoutMilliseconds)
-        let promotesAll = settings.promotesLearners || settings.hasAutomaticMembership
+    func learnerToPromote(where isEligible: (MemberID) -> Bool) -> MemberID? {
+        let promotesAll = settings.promotesLearners || status.learnersServe
         let ready = published.rows.filter { row in
-            guard row.role == .joining || row.isLearner && promotesAll else { return false }
-            // Skip promotions that would be refused: even a refused request costs a log entry.
-            let id = row.member
-            guard node.isResponsive(id), let progress = node.progress(of: id) else { return false }
-            return progress.match >= mark && isPromotable(row)
+            (row.role == .joining || row.isLearner && promotesAll) && isReadyToVote(row)
+                && isEligible(row.member)
         }
         let joining = ready.first { settings.promotesLearners || $0.role == .joining }
         let learners = ready.filter { $0.role == .learner }.map(\.member)
         return joining?.member ?? published.desiredMembership.nextToPromote(among: learners)
+    }
+
+    /// Whether a learner responds and has caught up.
+    func isReadyToVote(_ row: MemberRow) -> Bool {
+        let mark = published.promotionMark(
+            commit: node.commit, now: now, age: settings.electionTimeoutMilliseconds)
+        guard node.isResponsive(row.member), let progress = node.progress(of: row.member) else {
+            return false
+        }
+        // Skip promotions that would be refused: even a refused request costs a log entry.
+        return progress.match >= mark && isPromotable(row)
     }
 
     /// Returns whether the executor would accept a promotion of the learner in `row` (Executor+Cluster.swift).

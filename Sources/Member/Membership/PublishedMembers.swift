@@ -28,6 +28,8 @@ struct PublishedMembers {
     private(set) var isKnown = false
     /// The desired cluster size.
     private(set) var declared = DeclaredMembers.anyNumber
+    /// See `VoteChange.record`.
+    var supporters: [MemberID] = []
     /// Whether the table has an outdated name or outdated URLs for this member.
     private var isOwnRowStale = false
     /// Whether a request to write this member's name and URLs to the table ("publishing" its row) is in flight.

@@ -36,6 +36,7 @@ extension Replica {
     /// Records that a member's Raft connection broke, which hints to Raft that the member has failed.
     package func disconnected(_ member: MemberID) {
         members.disconnected(member)
+        monitor.disconnected(member)
         stepOrStop(.peerDisconnected(member))
     }
 
@@ -79,22 +80,41 @@ extension Replica {
         queueOwn(.publishMember(request), byteCount: 256)
     }
 
-    /// Starts the promotion of a learner and the removal of a surplus member, if they are due.
+    /// Starts the move of a vote, the promotion of a learner and the removal of a surplus member, if they are due.
     func adjustMembers() {
         guard mayChangeMembers else { return }
-        if let learner = members.learnerToPromote() {
+        if let change = nextVoteChange() {
+            guard case .step(let step) = change, step.member == node.id else {
+                return queueOwn(.assignVotes, byteCount: 64)
+            }
+            return transferLeadershipToBest(reason: "this member must never vote", cause: .routine)
+        }
+        if let learner = members.learnerToPromote(where: votes.isEligible) {
             queueOwn(.memberPromote(.with { $0.id = learner.rawValue }), byteCount: 64)
         }
-        switch members.nextScaleDownStep() {
+        switch members.nextScaleDownStep(isEligible: votes.isEligible) {
         case .remove(let member):
             queueOwn(.memberRemove(.with { $0.id = member.rawValue }), byteCount: 64)
         case .transferLeadership(let successor) where !transfer.isInProgress:
             stepOrStop(
                 transfer.begin(
                     to: successor, reason: "this member is outside the desired cluster size",
-                    isRoutine: true))
+                    cause: .routine))
         case .transferLeadership, nil: break
         }
+    }
+
+    private func nextVoteChange() -> VoteChange? {
+        votes.nextChange { transfer.preference.candidacy(of: $0).priority }
+    }
+
+    /// Returns the change for the executor to make, and reports it.
+    func takeVoteChange() -> VoteChange? {
+        let change = nextVoteChange()
+        guard case .step(let step) = change else { return change }
+        guard step.member != node.id else { return nil }
+        output.report(.movingVote(of: step.member, reason: step.reason))
+        return change
     }
 
     private func queueOwn(_ body: ReplicaRequest.Body, byteCount: Int) {

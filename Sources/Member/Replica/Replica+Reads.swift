@@ -36,7 +36,9 @@ extension Replica {
             switch waiter {
             case .response(let response, let index): post(response, dependingOn: index)
             case .reader(.call(let ticket)): output.post(.readable(ticket), to: Int(ticket.loop))
-            case .reader(.replica): output.report(.readable)
+            case .reader(.replica):
+                monitor.noteCaughtUp()
+                output.report(.readable)
             case .reader(let origin): preconditionFailure("\(origin) reads nothing here")
             }
         }

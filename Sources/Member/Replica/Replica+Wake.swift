@@ -43,6 +43,7 @@ extension Replica {
         var wake = EarliestDeadline()
         if isWaiting { wake.add(soon) }
         wake.add(coalescingDeadline)
+        wake.add(monitor.nextWake)
         wake.add(forwarder.table.nextDeadline)
         wake.add(saver.saves.delayedUntil)
         wake.add(sender.writeQuorum.deadline)

@@ -31,9 +31,11 @@ package final class Replica: ReplicaPart {
     let regression: RegressionMonitor
     let resources: ResourceMonitor
     let admission: AppendAdmission
+    let monitor: HealthMonitor
     let writer: TipWriter
     let publisher: Publisher
     let members: MemberTracker
+    let votes: VoteManager
     let responder: Responder
     let forwarder: Forwarder
     let sender: QuorumSender
@@ -80,21 +82,24 @@ package final class Replica: ReplicaPart {
         resources = ResourceMonitor(context, space: space)
         admission = AppendAdmission(
             context, saver: saver, resources: resources, integrity: integrity)
+        monitor = HealthMonitor(context, saver: saver, resources: resources)
         writer = TipWriter(context, resources: resources)
         publisher = Publisher(context, integrity: integrity)
         members = MemberTracker(context, integrity: integrity, saver: saver)
+        votes = VoteManager(context, members: members, monitor: monitor)
         responder = Responder(context, members: members)
         forwarder = Forwarder(context, responder: responder, resources: resources)
         sender = QuorumSender(context, responder: responder, forwarder: forwarder)
         transfer = TransferCoordinator(
-            context, responder: responder, resources: resources, members: members, saver: saver)
+            context, responder: responder, resources: resources, members: members, saver: saver,
+            monitor: monitor)
         raft = RaftDriver(context)
         reads = ReadRequests(seed: settings.seed)
         background = BackgroundWork(settings: settings)
         status.capacity = MemberCapacity(settings.memory, freeDiskBytes: nil)
         status.note(last: node.last)
         status.acceptedFormat = settings.executor.acceptedFormat
-        status.learnersServe = settings.hasAutomaticMembership
+        status.learnersServe = settings.hasAutomaticMembership || settings.voting != .fixed
         // Send heartbeats during slow work, on followers too: a leader that does not hear from a quorum steps down.
         pages.whileLoading = { [weak self] in self?.sendHeartbeats() }
         pages.whileBusy = { [weak self] in self?.checkTurnDuration() }
@@ -143,6 +148,7 @@ package final class Replica: ReplicaPart {
         guard !raft.awaitsBootstrapQuorum,
             members.isSameIncarnation(message.from, stamp?.incarnation ?? 0)
         else { return }
+        monitor.note(message, stamp: stamp)
         if let stamp {
             resources.note(stamp, of: message.from)
             members.note(stamp.acceptedFormat, of: message.from)
@@ -237,6 +243,7 @@ package final class Replica: ReplicaPart {
             integrity.checkForCorruption()
             repairIfDue()
             admission.checkForStall(isLeading: isLeading)
+            monitor.check()
             forwarder.failUndecided()
             serveLeaseLists()
             if tip == nil {

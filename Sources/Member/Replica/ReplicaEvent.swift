@@ -25,6 +25,10 @@ package enum ReplicaEvent: Equatable, Sendable {
     case transferringLeadership(to: MemberID, reason: String)
     /// The member has caught up after startup, and may serve clients.
     case readable
+    /// The member has become unable to serve or has recovered, or has closed or reopened to clients.
+    case readinessChanged(MemberHealth)
+    /// This leader has decided to change a member's vote.
+    case movingVote(of: MemberID, reason: String)
     /// A request or background work hit a storage error, and its whole batch was discarded.
     case requestFailed(StorageError)
     /// A batch was discarded because of this transient error, and its requests are executed again.

@@ -15,6 +15,7 @@ package enum ReplicaNotification: Sendable {
     case logReleased(before: LogIndex)
     /// A Raft message from another member.
     case message(Message, stamp: SenderStamp)
+    case beacon(HealthBeacon, from: MemberID)
     /// The leader's responses to forwarded requests.
     case responses([ForwardedResponse])
     /// A member's Raft connection was established, or broke.
@@ -49,6 +50,7 @@ extension Replica {
         case .logFailed(let error): logFailed(error)
         case .logReleased(let first): logReleased(before: first)
         case .message(let message, let stamp): received(message, stamp: stamp)
+        case .beacon(let beacon, let member): monitor.note(beacon, of: member)
         case .responses(let responses): responses.forEach(receivedResponse)
         case .connected(let member): connected(member)
         case .disconnected(let member): disconnected(member)
@@ -66,7 +68,7 @@ extension Replica {
         case .bootstrapConfirmed: bootstrapConfirmed()
         case .snapshotUseless: admission.noteUselessSnapshot()
         case .leave:
-            transferLeadershipToBest(reason: "this member is about to stop", isRoutine: true)
+            transferLeadershipToBest(reason: "this member is about to stop", cause: .routine)
         }
     }
 }

@@ -12,6 +12,8 @@ package protocol ReplicaOutput: AnyObject {
     var responseBytesWaiting: Int { get }
     /// Sends a Raft message, which may be lost but must not be delayed by other traffic.
     func send(_ message: Message)
+    /// Sends a beacon, which may be lost; a member of an older release gets none.
+    func send(_ beacon: HealthBeacon, to member: MemberID)
     /// Sends Raft messages and flushes posted messages immediately, in the middle of a long turn.
     func sendAtOnce(_ messages: [Message])
     /// How long this turn has taken so far, and how much of that has passed since the last `sendAtOnce`.

@@ -18,7 +18,9 @@ package struct ReplicaSettings: Sendable {
     package var isFailoverAdaptive = true
     /// A leader gives way to a member with a higher priority, once that has been healthy for `preferenceMilliseconds`.
     package var leaderPriority: Int32 = 0
-    /// Longer than a member takes to notice a dead connection to another.
+    /// How long a member must be healthy before it is given the leadership, or another member's vote.
+    ///
+    /// It is longer than a member takes to notice a dead connection to another.
     var preferenceMilliseconds: UInt64 = 10_000
     /// How long an isolated request waits for the fastest followers before the others get it; 0 sends it to all.
     package var quorumFirstMilliseconds: UInt64 = 4
@@ -60,6 +62,13 @@ package struct ReplicaSettings: Sendable {
     package var promotesLearners: Bool
     /// Whether the leader promotes learners as needed and removes surplus members (`--martlet-members`).
     package var hasAutomaticMembership = false
+    package var voting = VotingPolicy.fixed
+    /// How long a voter may be unfit before a spare takes its vote; 0 keeps the votes where they are.
+    package var voterReplacementMilliseconds: UInt64 = 60_000
+    /// Empty if the member has none.
+    package var failureDomain = ""
+    /// Whether a member without a leader turns clients away even without evidence that another serves.
+    package var closesWhenIsolated = false
     /// The members of a new cluster; the first leader persists them.
     package var initialMembers: [MemberRow]
     /// The source of which a new cluster becomes a standby; empty for an ordinary cluster.

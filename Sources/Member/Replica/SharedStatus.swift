@@ -55,7 +55,8 @@ package final class SharedStatus: Sendable {
     private let atomicWithoutV2 = Atomic<Bool>(false)
     private let atomicCannotForward = Atomic<Bool>(false)
     private let lockedCandidacy = Mutex(Candidacy())
-    private let atomicRoutineTransfer = Atomic<Bool>(false)
+    private let lockedHealth = Mutex(MemberHealth())
+    private let lockedTransferCause = Mutex(TransferCause.request)
 
     package var term: Term {
         get { Term(atomicTerm.load(ordering: .relaxed)) }
@@ -167,7 +168,7 @@ package final class SharedStatus: Sendable {
         set { atomicLearner.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether learners serve clients like followers; true with automatic membership, where some may stay learners.
+    /// Whether learners serve clients like followers; true where the leader assigns the votes (`VotingPolicy`).
     ///
     /// A learner opens its client ports once it has caught up, and the leader's quorum confirms its reads and writes.
     package var learnersServe: Bool {
@@ -239,11 +240,21 @@ package final class SharedStatus: Sendable {
         set { lockedCandidacy.withLock { $0 = newValue } }
     }
 
-    /// See `SenderStamp.isRoutineTransfer`.
-    var isRoutineTransfer: Bool {
-        get { atomicRoutineTransfer.load(ordering: .relaxed) }
-        set { atomicRoutineTransfer.store(newValue, ordering: .relaxed) }
+    /// Why this member last began a leadership transfer.
+    var transferCause: TransferCause {
+        get { lockedTransferCause.withLock { $0 } }
+        set { lockedTransferCause.withLock { $0 = newValue } }
     }
+
+    /// The replica's last assessment, with what other threads have found since: it may be hung, or asleep.
+    package var health: MemberHealth {
+        var health = lockedHealth.withLock { $0 }
+        if health.state.serves, cannotForward { health.state = .cannotForward }
+        if hungLoop != nil { health.state = .hung }
+        return health
+    }
+
+    func note(_ health: MemberHealth) { lockedHealth.withLock { $0 = health } }
 
     /// The sender metadata that is attached to this member's messages.
     package var stamp: SenderStamp {
@@ -285,7 +296,7 @@ package final class SharedStatus: Sendable {
         case .heartbeat, .preVoteRequest, .preVoteAnswer, .voteRequest: stamp.capacity = capacity
         case .heartbeatAnswer, .voteAnswer:
             (stamp.capacity, stamp.candidacy) = (capacity, candidacy)
-        case .timeoutNow: stamp.isRoutineTransfer = isRoutineTransfer
+        case .timeoutNow: stamp.transferCause = transferCause
         default: break
         }
         guard atomicHasLostEntries.load(ordering: .relaxed) else { return stamp }

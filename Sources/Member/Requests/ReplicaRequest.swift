@@ -114,6 +114,8 @@ package struct ReplicaRequest: Sendable {
         case memberReplace(MemberReplaceRequest, nonce: UInt64)
         /// Sets the desired cluster size.
         case declareMembers(DeclareMembersRequest)
+        /// Makes the leader's next `VoteChange`, if one is still due.
+        case assignVotes
         /// A change of users, roles, permissions or logins.
         case auth(AuthCommand)
         /// Extends a login because its token was used (Rules.md A4).

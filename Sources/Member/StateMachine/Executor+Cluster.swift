@@ -65,6 +65,7 @@ extension Executor {
     func promoteMember(_ request: MemberPromoteRequest) throws(RequestFailure) -> [UInt8] {
         var row = try member(MemberID(request.id))
         guard row.isLearner else { throw .refused(.memberNotLearner) }
+        guard !neverVotes(row.member) else { throw .refused(.notCapable) }
         // A member must publish its client URLs before it may vote. Without them, `BootstrapPlan` assumes that it never
         // started, and would let it start again under its old id after losing its disk.
         guard clusterView().isCaughtUp(row.member), !row.clientURLs.isEmpty else {

@@ -98,6 +98,8 @@ package final class Executor {
     ///
     /// The default reports no reachable peer, so that risky changes are refused.
     var clusterView: () -> ClusterView = { ClusterView() }
+    var dueVoteChange: () -> VoteChange? = { nil }
+    var neverVotes: (MemberID) -> Bool = { _ in false }
     var compaction: CompactionMark
     var standby: StandbyRecord
     var relayReports: RelayReports?
@@ -346,6 +348,7 @@ package final class Executor {
             return try request.oldID == 0
                 ? joinMember(request, nonce: nonce) : replaceMember(request, nonce: nonce)
         case .declareMembers(let request): return try declareMembers(request)
+        case .assignVotes: return try assignVotes()
         case .auth(let command): return try change(command)
         case .v2(let command): return try run(command, by: principal)
         case .control(let request): return try run(request)

@@ -68,7 +68,7 @@ extension ReplicaRequest.Body {
         case .memberRemove: RequestKind(.memberRemove, [.logged, .highPriority, .members])
         case .memberUpdate: RequestKind(.memberUpdate, [.logged, .highPriority, .members])
         case .memberPromote: RequestKind(.memberPromote, [.logged, .highPriority, .members])
-        case .publishMember, .memberReplace, .declareMembers:
+        case .publishMember, .memberReplace, .declareMembers, .assignVotes:
             RequestKind(nil, [.logged, .highPriority, .members])
         case .auth(.login): RequestKind(.authenticate, .logged)
         case .auth(let command): RequestKind(command.method, [.logged, .highPriority])

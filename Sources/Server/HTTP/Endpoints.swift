@@ -172,6 +172,14 @@ final class Endpoints: HTTPHandler {
         respond(Endpoints.text(404, "404 page not found\n"))
     }
 
+    /// Whether a path is for probes and operators, and so is served while the member turns clients away.
+    ///
+    /// `/version` is not: clients such as Patroni request it to choose a member.
+    static func isDiagnostic(_ path: String) -> Bool {
+        path == "/health" || path == "/metrics" || StatusPage.owns(path)
+            || Probe.allCases.contains { path.hasPrefix($0.path) }
+    }
+
     /// An upper bound on the size of a scrape, checked against the memory budget before the metrics are rendered.
     private static let metricsBytes = 256 << 10
     private static let overloaded = text(503, "the member is short of memory: retry later\n")
@@ -425,10 +433,14 @@ extension RequestRouter {
         if linearizable, context.status.access == .incomplete {
             return report(EtcdError.standbyIncomplete.rawValue)
         }
-        if linearizable, context.status.cannotForward {
-            return report("this standby cannot forward to its source")
+        // Corruption has checks of its own, which a caller may have excluded.
+        let health = context.status.health
+        if linearizable, health.state != .corrupt || health.turnsClientsAway,
+            let reason = health.unreadiness
+        {
+            return report("this member \(reason)")
         }
-        // A single-node cluster can still read while its disk is stalled, but its writes are timing out.
+        // A hung disk can block the replica too, which then cannot report it.
         if linearizable, let oldest = context.status.oldestSave,
             context.environment.now.since(oldest) >= context.limits.requestTimeoutMilliseconds
         {

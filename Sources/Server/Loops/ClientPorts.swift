@@ -34,8 +34,8 @@ final class ClientPorts {
         allowance = ConnectionAllowance(max: connectionsMax) { logger.warning("\($0)") }
     }
 
-    func open() throws(TransportError) {
-        let client = try loops.registry(services: services)
+    func open(diversion: ClientDiversion) throws(TransportError) {
+        let client = try loops.registry(services: services, diversion: diversion)
         registry = client
         // Capture only the counters: the registry retains the metrics, so capturing it would create a retain cycle.
         let (network, counters) = (services.metrics.network, client.counters)
@@ -154,6 +154,7 @@ final class ClientPortOpener: @unchecked Sendable {
     private var isStopping = false
     private var thread: SystemThread?
     private var ports: ClientPorts?
+    let diversion = ClientDiversion { Endpoints.isDiagnostic($0) }
 
     /// Records a condition that affects when the ports open, and wakes the thread to check again.
     func record(_ reason: ClientGate.Condition) {
@@ -175,7 +176,7 @@ final class ClientPortOpener: @unchecked Sendable {
             do throws(TransportError) {
                 self.ports?.serveProbes()
                 guard wait(peers, logger) else { return }
-                try self.ports?.open()
+                try self.ports?.open(diversion: diversion)
                 logger.info("ready to serve client requests")
                 ServiceManager.notifyReady(logger)
             } catch {

@@ -136,6 +136,10 @@ final class LoopDispatcher: ReplicaOutput {
         traffic[trafficIndex(of: message.to)].add(message)
     }
 
+    func send(_ beacon: HealthBeacon, to member: MemberID) {
+        traffic[trafficIndex(of: member)].beacon = beacon
+    }
+
     func sendAtOnce(_ messages: [Message]) {
         let now = MonotonicClock.now
         guard now.since(lastImmediateSend) >= Self.immediateSendIntervalMilliseconds else { return }

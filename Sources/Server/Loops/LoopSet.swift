@@ -164,11 +164,13 @@ final class LoopSet: Sendable {
     }
 
     /// The handlers for the client ports.
-    func registry(services dependencies: ServiceDependencies) throws(TransportError)
+    func registry(services dependencies: ServiceDependencies, diversion: ClientDiversion)
+        throws(TransportError)
         -> HandlerRegistry
     {
         try HandlerRegistry(
             group: group, methods: Method.table, memory: dependencies.memory.clients,
+            diversion: diversion,
             rpc: { [self] index, loop in
                 let services = loopServices(dependencies, index, loop)
                 return LoopRPCHandler(

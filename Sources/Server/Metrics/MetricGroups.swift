@@ -158,6 +158,8 @@ struct ServerMetrics: Sendable {
     let healthChecks = LabeledCounter(["name", "status", "type"])
     let learnerPromotions: Counter
     let failedLogins: Counter
+    let isServing: Gauge
+    let turnsClientsAway: Gauge
     let isCorrupt: Gauge
     private let apply: [Histogram]
 
@@ -178,6 +180,9 @@ struct ServerMetrics: Sendable {
             "etcd_server_proposals_failed_total", "Proposals that failed.")
         quotaBytes = registry.gauge(
             "etcd_server_quota_backend_bytes", "Maximum size of the database; -1 = no limit.")
+        isServing = registry.gauge("martlet_member_serving", "1 while this member can serve.")
+        turnsClientsAway = registry.gauge(
+            "martlet_member_turning_clients_away", "1 while this member closes client connections.")
         isCorrupt = registry.gauge(
             "martlet_database_damaged", "1 while this member's database is corrupt.")
         failedLogins = registry.counter(

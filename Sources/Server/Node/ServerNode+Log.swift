@@ -73,13 +73,12 @@ extension ServerNode {
             logger.error(
                 "cannot read old Raft log entries; lagging members will receive a snapshot",
                 metadata: ["error": "\(error)"])
-        case .stopped(let error):
-            let message: Logger.Message =
-                switch error {
-                case .logDivergence: "log divergence: stopping"
-                default: "unrecoverable storage error: stopping"
-                }
-            logger.critical(message, metadata: ["error": "\(error)"])
+        case .stopped(let error): log(fatal: error, logger)
+        case .readinessChanged(let health): log(health, logger)
+        case .movingVote(let member, let reason):
+            logger.info(
+                "changing a member's vote",
+                metadata: ["member": "\(member.idText)", "reason": "\(reason)"])
         case .compacted(let revision):
             logger.info("finished compaction", metadata: ["compact-revision": "\(revision)"])
         case .compactionPaused(let revision):
@@ -101,6 +100,24 @@ extension ServerNode {
         case .quotaReached(false): logger.info("the database is below the quota again")
         case .format(let format, let isAccepted): log(format, isAccepted: isAccepted, logger)
         }
+    }
+
+    private static func log(fatal error: StorageError, _ logger: Logger) {
+        let message: Logger.Message =
+            switch error {
+            case .logDivergence: "log divergence: stopping"
+            default: "unrecoverable storage error: stopping"
+            }
+        logger.critical(message, metadata: ["error": "\(error)"])
+    }
+
+    private static func log(_ health: MemberHealth, _ logger: Logger) {
+        guard let reason = health.unreadiness else { return logger.info("the member serves again") }
+        logger.warning(
+            health.turnsClientsAway
+                ? "turning clients away, so that they use other members"
+                : "the member is not ready",
+            metadata: ["reason": "it \(reason)"])
     }
 
     private static func log(badPage error: StorageError, _ logger: Logger) {

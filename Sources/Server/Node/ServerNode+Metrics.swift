@@ -22,6 +22,8 @@ extension ServerNode {
         metrics.server.proposalsPending.bind { Double(status.pendingProposals) }
         metrics.server.proposalsFailed.bind { UInt64(status.failedProposals) }
         metrics.server.setQuota(configuration.quotaBackendBytes)
+        metrics.server.isServing.bind { status.health.state.serves ? 1 : 0 }
+        metrics.server.turnsClientsAway.bind { status.health.turnsClientsAway ? 1 : 0 }
         metrics.server.isCorrupt.bind { status.hasLocalCorruption ? 1 : 0 }
         metrics.server.authRevision.bind { Double(status.authMark.revision) }
         metrics.network.droppedLogLines.bind { sink.droppedLines }

@@ -314,6 +314,9 @@ final class ServerNode {
             case .quotaRuleReached(let refusal): metrics.quotas.note(refusal, logger)
             case .quotaRuleChanged(let rule): metrics.quotas.forgetRefusals(by: rule)
             case .readable: portOpener.record(.readable)
+            case .readinessChanged(let health):
+                portOpener.diversion.set(
+                    health.turnsClientsAway, lacksLeader: health.state == .noLeader)
             case .membersChanged(let rows, let removed):
                 membership.log(rows)
                 if rows.map(\.id) == [member.id], initialMembers > 1 {
@@ -390,50 +393,6 @@ final class ServerNode {
             level: configuration.metricsLevel,
             makesBackups: !configuration.backup.directory.isEmpty,
             servesV2: configuration.enableV2)
-    }
-
-    private static func settings(
-        _ configuration: Configuration, _ stored: StoredIdentity,
-        _ group: MultiThreadedEventLoopGroup, _ clocks: PeerClocks
-    ) -> ReplicaSettings {
-        var settings = ReplicaSettings(
-            identity: stored.identity,
-            member: MemberRow(
-                id: stored.identity.member.rawValue, name: configuration.name,
-                peerURLs: configuration.initialAdvertisePeerURLs.map(\.description),
-                clientURLs: configuration.advertiseClientURLs.map(\.description), role: .voter))
-        settings.initialMembers = stored.initialMembers
-        settings.promotesLearners = configuration.autoPromote
-        settings.hasAutomaticMembership = configuration.allowsAutomaticJoin
-        settings.executor.minimumLeaseTTL = configuration.minimumLeaseTTLSeconds
-        settings.executor.quotaBytes = configuration.quotaBackendBytes.map(QuotaThresholds.limit)
-        settings.executor.strictReconfigCheck = configuration.strictReconfigCheck
-        settings.executor.acceptedFormat = configuration.keepsPlainValues ? .plain : .newest
-        settings.constrain(to: configuration.memoryBudget)
-        settings.executor.maxLearners = configuration.maxLearners
-        settings.executor.tokenTTLSeconds = UInt64(configuration.authTokenTTLSeconds)
-        settings.electionTimeoutMilliseconds = UInt64(configuration.electionTimeoutMilliseconds)
-        settings.fastFailover = configuration.fastFailover
-        settings.isFailoverAdaptive = configuration.isFailoverAdaptive
-        if !configuration.isQuorumFirst { settings.quorumFirstMilliseconds = 0 }
-        settings.failoverTimeoutMilliseconds = UInt64(configuration.failoverTimeoutMilliseconds)
-        settings.leaderPriority = configuration.leaderPriority
-        settings.heartbeatMilliseconds = UInt64(configuration.heartbeatIntervalMilliseconds)
-        settings.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)
-        settings.autoCompaction = configuration.autoCompaction
-        settings.standbySource = configuration.standby.source
-        if configuration.standby.hasDefaultRetention {
-            (settings.autoCompaction, settings.executor.compactsOnlyAsStandby) = (
-                .periodic(StandbySettings.retention), true
-            )
-        }
-        settings.compactionBatchLimit = configuration.compactionBatchLimit
-        settings.compactionSleepMilliseconds = UInt64(
-            max(1, configuration.compactionSleepInterval.milliseconds))
-        settings.loopCount = Array(group.makeIterator()).count
-        settings.readClocks = { clocks.read() }
-        (settings.seed, settings.incarnation) = (.random(in: 0 ... .max), .random(in: 0 ... .max))
-        return settings
     }
 
     private var services: ServiceDependencies {

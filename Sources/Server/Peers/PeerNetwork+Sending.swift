@@ -48,6 +48,14 @@ extension PeerNetwork {
         recordSend(isSent, frames, counts)
     }
 
+    func send(_ beacon: HealthBeacon, on links: MemberLinks) {
+        guard links.forward.connection?.version ?? 0 >= PeerFrame.forwardTakesBeacons else {
+            return
+        }
+        let frames: [PeerFrame.Content] = [(PeerFrame.beacon.rawValue, beacon.encoded())]
+        recordSend(links.forward.send(frames), frames, links.counts)
+    }
+
     func recordSend(
         _ isSent: Bool, _ frames: [PeerFrame.Content], _ counts: PeerCounts?
     ) {

@@ -252,6 +252,7 @@ final class PeerNetwork: @unchecked Sendable {
         {
             sendResponses(traffic.responses, on: responseConnection, found?.counts)
         }
+        if let beacon = traffic.beacon, let found { send(beacon, on: found) }
         if traffic.isUnresponsive { announceStepDown(to: traffic.member) }
     }
 
@@ -444,6 +445,8 @@ extension PeerNetwork: PeerHandler {
             directory.noteParticipation(from: message)
             reports.leaderChanges.received(message, now: MonotonicClock.now.milliseconds)
             inbox.add(message, stamp: fields.stamp, byteCount: bytes.count)
+        case (.forward, .beacon):
+            inbox.add(.beacon(try HealthBeacon(decoding: bytes), from: connection.peer))
         case (.forward, .requests): try handleRequests(bytes, connection)
         case (.forward, .compressedRequests):
             try handleRequests(try ForwardFrames.expand(bytes), connection)

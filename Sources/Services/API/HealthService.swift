@@ -2,12 +2,17 @@
 // Belongs here: its three methods. Never here: /health (Server/HTTP). Source: Rules.md G16.
 
 internal import Etcd
+internal import Member
 
-/// Always reports the server as serving: being able to respond is the only check.
+/// Reports the server as serving, unless it turns clients away.
 final class HealthService {
     private let replicaClient: ReplicaClient
 
-    init(_ replicaClient: ReplicaClient) { self.replicaClient = replicaClient }
+    private let status: SharedStatus
+
+    init(_ replicaClient: ReplicaClient, _ status: SharedStatus) {
+        (self.replicaClient, self.status) = (replicaClient, status)
+    }
 
     var handlers: [Method: MethodHandler] {
         [
@@ -28,11 +33,11 @@ final class HealthService {
     ) throws(CallFailure) {
         guard request.service.isEmpty else { throw CallFailure(.unknownHealthService) }
         var writer = ProtoWriter()
-        writer.healthCheckResponse(.serving)
+        writer.healthCheckResponse(status.health.turnsClientsAway ? .notServing : .serving)
         replicaClient.complete(call, writer.take())
     }
 
-    /// Sends the status once and leaves the stream open: the status never changes while the process runs.
+    /// Sends the status once and leaves the stream open: a member that stops serving closes the connection.
     private func watch(
         _ call: any ServiceCall, _ request: HealthCheckRequest
     ) throws(CallFailure) {

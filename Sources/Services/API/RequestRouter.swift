@@ -28,7 +28,7 @@ package final class RequestRouter {
         keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
         queries.handlers, ClusterService(context, replicaClient, auth, pacer).handlers,
         MaintenanceService(context, replicaClient, auth, reads).handlers,
-        HealthService(replicaClient).handlers,
+        HealthService(replicaClient, context.status).handlers,
         CoordinationService(self).handlers,
         HistoryService(context, replicaClient, auth, pacer).handlers,
     ])

@@ -209,7 +209,9 @@ extension FlagTable {
             .custom(FlagValue.durationPlaceholder) { text, configuration throws(ValueError) in
                 guard let timeout = GoDuration.parse(text, allowsDays: true),
                     timeout == .zero || timeout >= .seconds(1)
-                else { throw ValueError(expected: "0, or a duration of at least 1s") }
+                else {
+                    throw ValueError(expected: "0, or a duration of at least 1s, such as 90s or 5m")
+                }
                 configuration.voterReplacementMilliseconds = UInt64(timeout.millisecondsClamped)
             },
             "With automatic membership, how long a voter is unfit before a spare takes its vote. 0 disables this."

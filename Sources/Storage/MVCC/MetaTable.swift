@@ -65,6 +65,8 @@ public struct MetaTable {
         case declaredVersion = "declared_version"
         /// The ordinal of the StatefulSet's first pod, plus one; 0 if it is unknown or there is no StatefulSet.
         case declaredPodsStart = "declared_pods_start"
+        /// The members that allow a spare to replace a voter, as hexadecimal IDs with commas between them.
+        case spareSupporters = "spare_supporters"
         /// 1 while authentication is enabled; absent otherwise.
         case authEnabled = "auth_enabled"
         /// Counts changes to users, roles and permissions; absent means 1 (Rules.md A2).

@@ -19,6 +19,7 @@ package final class MethodTable: Sendable {
 
     let kinds: [RPCKind]
     let areLongLived: [Bool]
+    let areDiagnostic: [Bool]
     /// The service names, so that errors can distinguish an unknown service from an unknown method.
     let services: Set<String>
     private let slots: [Slot]
@@ -41,6 +42,7 @@ package final class MethodTable: Sendable {
         }
         self.kinds = methods.map(\.kind)
         self.areLongLived = methods.map(\.isLongLived)
+        self.areDiagnostic = methods.map(\.isDiagnostic)
         self.services = Set(
             methods.compactMap { method in
                 method.path.lastIndex(of: "/").map { String(method.path[..<$0].dropFirst()) }

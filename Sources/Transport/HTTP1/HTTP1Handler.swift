@@ -240,6 +240,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
     private func begin(_ head: HTTPRequestHead) {
         guard case .idle = state, let context else { return }
         let request = HTTPRequest(head, peer: peer)
+        if loop.diversion.refuses(path: request.path) { return abort() }
         isLastRequest = request.requestsUpgrade
         keepsAlive = head.isKeepAlive && !isLastRequest
         isHead = head.method == .HEAD

@@ -214,7 +214,11 @@ extension HTTP2Connection {
             if let stream = call.http?.stream {
                 loop.http.stopping(stream)
             } else if isLongLived(call) {
-                abandon(call, Self.stopped)
+                // After "stopped", a watch would silently wait for a server, although none may have a leader.
+                let lacksLeader = call.metadata.hasLeader && loop.diversion.lacksLeader
+                abandon(
+                    call,
+                    lacksLeader ? RPCStatus(.unavailable, "etcdserver: no leader") : Self.stopped)
             }
         }
         // GOAWAY is sent twice, so that streams opened before the client saw the first one are still served. The ping's

@@ -134,6 +134,11 @@ extension HTTP2Connection {
     }
 
     private func headersComplete(_ call: RPCCall) {
+        guard !isRestricted || admitsRestricted() else {
+            call.phase = .finished
+            session?.reset(call.streamID, NGHTTP2_REFUSED_STREAM)
+            return
+        }
         guard !headers.isMalformed else {
             call.phase = .finished
             session?.reset(call.streamID, NGHTTP2_PROTOCOL_ERROR)

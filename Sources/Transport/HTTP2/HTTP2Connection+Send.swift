@@ -210,6 +210,10 @@ extension HTTP2Connection {
     func flush() {
         isDirty = false
         guard let session, let context, !isFlushing else { return }
+        guard hold == nil else {
+            if closesAfterFlush || isDraining { context.channel.closeInNextTask() }
+            return
+        }
         isFlushing = true
         defer { isFlushing = false }
         if context.channel.isWritable || closesAfterFlush {

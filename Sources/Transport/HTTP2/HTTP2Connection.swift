@@ -92,6 +92,10 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
     var isDraining = false
     var drainStartTime: Int64 = 0
     var hasSentFinalGoAway = false
+    /// Whether the connection opened while clients were turned away.
+    var isRestricted = false
+    /// Set while the server withholds its handshake; the task closes the connection.
+    var hold: Scheduled<Void>?
 
     init(
         loop: LoopContext, peer: PeerInfo, limits: ConnectionLimits, servesRPC: Bool,
@@ -114,6 +118,7 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
         }
         self.session = session
         loop.register(self)
+        holdIfDiverting(context.channel)
         lastReadNanoseconds = loop.nowNanoseconds
         scheduleKeepalive(after: limits.keepaliveTimeNanoseconds)
         loop.markDirty(self)
@@ -200,6 +205,7 @@ final class HTTP2Connection: ChannelDuplexHandler, ResponseHolder, @unchecked Se
         isTornDown = true
         keepaliveTask?.cancel()
         keepaliveTask = nil
+        hold.take()?.cancel()
         loop.unregister(self)
         let ended = calls
         calls = []

@@ -9,6 +9,7 @@ package import NIOPosix
 public final class HandlerRegistry: Sendable {
     let group: MultiThreadedEventLoopGroup
     let contexts: [LoopContext]
+    let diversion: ClientDiversion
     /// The counters shared by all connections.
     public let counters = TransportCounters()
     let report: @Sendable (TransportEvent) -> Void
@@ -16,7 +17,7 @@ public final class HandlerRegistry: Sendable {
     /// Creates each loop's handlers on that loop; must not be called on one of the event loops.
     package init(
         group: MultiThreadedEventLoopGroup, methods: [RPCMethod],
-        memory: ClientMemory = ClientMemory(),
+        memory: ClientMemory = ClientMemory(), diversion: ClientDiversion = ClientDiversion(),
         rpc: @escaping @Sendable (Int, any EventLoop) -> any RPCHandler,
         http: @escaping @Sendable (Int, any EventLoop) -> any HTTPHandler,
         report: @escaping @Sendable (TransportEvent) -> Void
@@ -27,7 +28,8 @@ public final class HandlerRegistry: Sendable {
             loop.submit {
                 LoopContext(
                     eventLoop: loop, methods: table, rpc: rpc(index, loop),
-                    http: http(index, loop), counters: counters, memory: memory, report: report)
+                    http: http(index, loop), counters: counters, memory: memory,
+                    diversion: diversion, report: report)
             }
         }
         do {
@@ -36,6 +38,7 @@ public final class HandlerRegistry: Sendable {
             throw .eventLoops(reason: "\(error)")
         }
         self.group = group
+        self.diversion = diversion
         self.report = report
     }
 

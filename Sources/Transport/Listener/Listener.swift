@@ -26,6 +26,7 @@ public final class Listener: Sendable {
         allowance: ConnectionAllowance = ConnectionAllowance()
     ) throws(TransportError) -> Listener {
         let children = ConnectionSet(max: configuration.limits.connectionsMax)
+        registry.diversion.add(children)
         let acceptor = Acceptor(
             configuration: configuration, registry: registry, children: children,
             allowance: allowance,

@@ -16,6 +16,7 @@ package final class LoopContext: @unchecked Sendable {
     let counters: TransportCounters
     let limits: LoopLimits
     let memory: MemoryAccount
+    let diversion: ClientDiversion
     let report: @Sendable (TransportEvent) -> Void
 
     /// Frames of the connection that is being flushed.
@@ -64,7 +65,7 @@ package final class LoopContext: @unchecked Sendable {
     package init(
         eventLoop: any EventLoop, methods: MethodTable, rpc: any RPCHandler,
         http: any HTTPHandler, counters: TransportCounters, limits: LoopLimits = LoopLimits(),
-        memory: ClientMemory = ClientMemory(),
+        memory: ClientMemory = ClientMemory(), diversion: ClientDiversion = ClientDiversion(),
         report: @escaping @Sendable (TransportEvent) -> Void
     ) {
         self.eventLoop = eventLoop
@@ -74,6 +75,7 @@ package final class LoopContext: @unchecked Sendable {
         self.counters = counters
         self.limits = limits
         self.memory = MemoryAccount(memory)
+        self.diversion = diversion
         self.report = report
         self.output = ByteBufferAllocator().buffer(capacity: Limits.outputBufferBytes)
     }

@@ -38,17 +38,17 @@ import Testing
     }
 
     @Test(
-        "a leader that stops prefers the higher priority, and each return takes twice as long as the last"
+        "a leader that stops prefers the higher priority, and repeated returns take ever longer"
     )
     func backoff() throws {
         let world = try world()
-        let waits = (0..<3).map { _ in
+        let waits = (0..<4).map { _ in
             stop(world)
             #expect(world.leader == 2)
             return time(until: 0, leads: world) + 200
         }
         #expect(waits[0] >= Self.unit && waits[0] < 3 * Self.unit)
-        #expect(waits[1] > waits[0] * 3 / 2 && waits[2] > waits[1] * 3 / 2, "\(waits)")
+        #expect(waits[2] > waits[1] * 3 / 2 && waits[3] > waits[2] * 3 / 2, "\(waits)")
     }
 
     @Test("a leader that stops before its first heartbeat already knows the priorities")
@@ -65,6 +65,47 @@ import Testing
         world[second].replica.take(.leave, now: Tick(milliseconds: world.now))
         world.run(milliseconds: 200)
         #expect(world.leader == successor)
+    }
+
+    @Test("an arbiter that wins every failover gives way at once each time")
+    func arbiter() throws {
+        let world = try ClusterWorld(3) {
+            $0.leaderPriority = $0.member.id == ClusterWorld.id(2) ? -1 : 0
+            $0.preferenceMilliseconds = Self.unit
+        }
+        _ = world.awaitLeader()
+        for _ in 0..<6 {
+            world.run(milliseconds: 3 * Self.unit)
+            let server = try #require(world.leader)
+            world.kill(server)
+            #expect(world.awaitLeader() == 2)
+            #expect(time(until: 1 - server, leads: world) <= Self.unit / 2)
+            try world.start(server, initialMembers: 3)
+        }
+    }
+
+    @Test("after a fault only the former leader is passed over")
+    func fault() throws {
+        let world = try world()
+        world[2].status.cannotForward = true
+        world.run(milliseconds: 1000)
+        world[0].replica.transferLeadershipToBest(reason: "a fault")
+        world.run(milliseconds: 200)
+        #expect(world.leader == 1)
+        world[2].status.cannotForward = false
+        #expect(time(until: 2, leads: world) < 3 * Self.unit)
+    }
+
+    @Test("the voter that reaches everyone leads while a link is cut, whatever its priority")
+    func cutLink() throws {
+        let world = try world()
+        world.cuts = [.init(from: 0, to: 2), .init(from: 2, to: 0)]
+        #expect(time(until: 1, leads: world) < 3000)
+        let term = world[1].status.term
+        world.run(milliseconds: 10 * Self.unit)
+        #expect(world[1].status.term == term && world[2].status.health == MemberHealth())
+        world.cuts = []
+        #expect(time(until: 0, leads: world) < 5 * Self.unit)
     }
 
     @Test("a requested transfer lasts for thirty units")

@@ -51,14 +51,17 @@ import Testing
         #expect(rig.replica.leadership != nil && admission.follower == nil)
     }
 
-    @Test("leadership transfers: a member that returned leadership comes last, unless it is gone")
-    func turns() {
-        var transfers = LeadershipTransfers()
-        let members = (1...3).map { MemberID($0) }
-        for member in [members[0], members[1], members[0]] { transfers.note(successor: member) }
-        #expect(members.map { transfers.rank(of: $0) } == [1, 0, -1])
-        transfers.forget(allBut: [members[0], members[2]])
-        #expect(members.map { transfers.rank(of: $0) } == [0, -1, -1])
+    @Test(
+        "leadership transfers: a member's back-off doubles while transfers do not last, and then expires"
+    )
+    func backoff() {
+        var backoff = LeaderBackoff()
+        let lengths = [0, 0, 0, 0, 0, 0, 0, 300].map { (pause: UInt64) in
+            let now = backoff.end.advanced(milliseconds: pause)
+            backoff.noteTransfer(unit: 10, now: now)
+            return backoff.end.since(now)
+        }
+        #expect(lengths == [10, 20, 40, 80, 160, 300, 300, 10])
     }
 
     @Test("leadership transfers: one runs at a time, and all waiting requests get its result")

@@ -272,7 +272,7 @@ extension ReplicaEvent {
         case .becameLeader, .leaderChanged, .membersChanged, .corrupt, .repaired, .logCorrupt,
             .otherIncarnation, .logWentBackwards, .removed,
             .transferringLeadership, .readable, .compacted, .quotaNear, .quotaReached, .format,
-            .quotaRuleReached, .quotaRuleChanged, .compactionPaused:
+            .quotaRuleReached, .quotaRuleChanged, .compactionPaused, .readinessChanged, .movingVote:
             false
         }
     }

@@ -175,9 +175,20 @@ final class ClusterWorld {
                 moved = true
                 deliver(traffic, from: place, to: ids.firstIndex(of: member) ?? rigs.count)
             }
+            deliverBeacons(of: rig, at: place)
             for source in rig.output.takeFetches() { snapshotFetches.append((place, source)) }
         }
         return moved
+    }
+
+    private func deliverBeacons(of rig: ReplicaRig, at from: Int) {
+        guard !rig.output.beacons.isEmpty else { return }
+        for to in rigs.indices where !cuts.contains(Link(from: from, to: to)) {
+            guard let bytes = rig.output.beacons[ids[to]], let beacon = HealthBeacon(valid: bytes)
+            else { continue }
+            rigs[to]?.replica.monitor.note(beacon, of: MemberID(ids[from]))
+        }
+        rig.output.beacons = [:]
     }
 
     /// One turn of a member's log writer; false if nothing was finished.

@@ -41,6 +41,13 @@ final class RecordedOutput: ReplicaOutput {
         traffic.append((message.to.rawValue, .message(fields.encoded())))
     }
 
+    /// The newest beacon for each member that has not been delivered.
+    var beacons: [UInt64: [UInt8]] = [:]
+
+    func send(_ beacon: HealthBeacon, to member: MemberID) {
+        beacons[member.rawValue] = beacon.encoded()
+    }
+
     /// Called when messages have left before the end of a turn.
     var whenSentAtOnce: () -> Void = {}
 

@@ -1,0 +1,213 @@
+// HealthMonitor.swift: determines this member's `ServiceState`, and exchanges beacons with the other members.
+// Belongs here: the symptoms of each state. Never here: choosing leaders (Leadership/) or voters (Spares/).
+// Source: Replication.md, "Member health".
+
+internal import Etcd
+internal import Raft
+internal import Storage
+
+/// Owns what is known about the health of this member and its peers.
+final class HealthMonitor: ReplicaPart {
+    let context: ReplicaContext
+    private let saver: LogSaver
+    private let resources: ResourceMonitor
+    private(set) var health = MemberHealth()
+    private(set) var peers: [PeerHealth] = []
+    private var diversion: DiversionPolicy
+    private var lag = LagDetector()
+    /// When this member last turned clients away for lack of a leader.
+    private var lastOutage: Tick?
+    /// Whether a quorum has confirmed the state since the start, which is when the client ports open.
+    private var hasCaughtUp = false
+    /// The newest index that a leader is known to have applied.
+    private var leaderApplied = LogIndex.zero
+    private var lastBeacon = (content: HealthBeacon(), time: Tick(milliseconds: 0))
+    /// The replica's time and `time` at the last check.
+    private var lastCheck: (now: Tick, time: Tick)?
+    private var leaderContact = Tick(milliseconds: 0)
+    /// The commit index, and when it last advanced or had nothing to wait for.
+    private var commitProgress = (index: LogIndex.zero, time: Tick(milliseconds: 0))
+
+    init(_ context: ReplicaContext, saver: LogSaver, resources: ResourceMonitor) {
+        (self.context, self.saver, self.resources) = (context, saver, resources)
+        diversion = DiversionPolicy(closesWhenIsolated: context.settings.closesWhenIsolated)
+    }
+
+    /// The time that this member has observed; in a pause or a long turn it hears nobody, and must blame nobody.
+    var time: Tick {
+        guard let lastCheck else { return Tick(milliseconds: 0) }
+        return lastCheck.time.advanced(
+            milliseconds: min(now.since(lastCheck.now), HealthLimits.beacon))
+    }
+
+    /// When the next check needs a turn of its own; heartbeats usually cause one earlier.
+    var nextWake: Tick? {
+        guard !peers.isEmpty || health != MemberHealth() || !saver.saves.isEmpty else { return nil }
+        return lastCheck?.now.advanced(milliseconds: HealthLimits.beacon / 2)
+    }
+
+    // MARK: peers
+
+    subscript(member: MemberID) -> PeerHealth? { peers.first { $0.id == member } }
+
+    func note(_ message: Message, stamp: SenderStamp?) {
+        if case .snapshotOffer(let last) = message.body, message.from == node.leader {
+            leaderApplied = max(leaderApplied, last.index)
+        }
+        guard let index = peers.firstIndex(where: { $0.id == message.from }) else { return }
+        peers[index].lastHeard = time
+        if case .heartbeatAnswer = message.body { peers[index].voting = stamp?.candidacy.voting }
+    }
+
+    func note(_ beacon: HealthBeacon, of member: MemberID) {
+        guard status.isSameIncarnation(beacon.incarnation),
+            let index = peers.firstIndex(where: { $0.id == member })
+        else { return }
+        let time = time
+        peers[index].lastHeard = time
+        peers[index].lastBeacon = (beacon, time)
+        peers[index].voting = beacon.voting
+    }
+
+    func disconnected(_ member: MemberID) {
+        guard let index = peers.firstIndex(where: { $0.id == member }) else { return }
+        peers[index].interrupt(now: time)
+    }
+
+    /// The peers with which this member exchanges beacons in both directions.
+    var reached: [MemberID] {
+        peers.filter { $0.freshBeacon(at: time)?.heard.contains(node.id) == true }.map(\.id)
+    }
+
+    // MARK: this member
+
+    func noteCaughtUp() { hasCaughtUp = true }
+
+    /// Updates the state, and sends a beacon if one is due; a recovery is noticed in the turn in which it happens.
+    func check() {
+        if let lastCheck, health.state.serves, now.since(lastCheck.now) < HealthLimits.check {
+            return
+        }
+        let time = time
+        lastCheck = (now, time)
+        updatePeers()
+        updateProgress()
+        let hasEvidence = peers.contains { $0.freshBeacon(at: time)?.takesClients == true }
+        let (state, before) = (assess(hasEvidence: hasEvidence), health)
+        diversion.update(state, hasEvidence: hasEvidence, now: time)
+        health = MemberHealth(state: state, turnsClientsAway: diversion.turnsClientsAway)
+        if health != before {
+            status.note(health)
+            if health.unreadiness != before.unreadiness
+                || health.turnsClientsAway != before.turnsClientsAway
+            {
+                output.report(.readinessChanged(health))
+            }
+        }
+        sendBeaconIfDue()
+    }
+
+    private func updatePeers() {
+        let others = node.membership.members.filter { $0 != node.id }
+        if !others.elementsEqual(peers.lazy.map(\.id)) {
+            peers = others.map { self[$0] ?? PeerHealth(id: $0) }
+        }
+        let (time, recovery) = (time, settings.preferenceMilliseconds)
+        // An outage of this member or of the whole cluster says nothing about any one peer.
+        let canJudge = health.state != .noLeader && health.state != .noCommits
+        for index in peers.indices {
+            peers[index].update(now: time, recovery: recovery)
+            if !canJudge { peers[index].troubledSince = nil }
+        }
+    }
+
+    private func updateProgress() {
+        if node.commit != commitProgress.index || node.commit == node.last.index
+            || node.leader == nil
+        {
+            commitProgress = (node.commit, time)
+        }
+        guard let leader = node.leader else { return }
+        guard leader != node.id else {
+            let responsive = node.voters.count { $0 == leader || node.isResponsive($0) }
+            if responsive > node.voters.count / 2 { leaderContact = time }
+            return lag = LagDetector()
+        }
+        // A member that is far behind may not know its leader as a member yet.
+        let peer = self[leader]
+        if peer?.freshBeacon(at: time)?.heard.contains(node.id) != false {
+            leaderContact = max(leaderContact, peer?.lastHeard ?? time)
+        }
+        if health.state == .noLeader, health.turnsClientsAway {
+            lag.presumeLagging()
+            lastOutage = time
+        }
+        // After an outage, only a new beacon shows how far the leader has come; an older release sends none.
+        if let beacon = peer?.freshBeacon(at: time) {
+            leaderApplied = beacon.applied
+        } else if let lastOutage, time.since(lastOutage) < HealthLimits.freshness {
+            return
+        }
+        lag.update(applied: status.applied, target: leaderApplied, now: time)
+    }
+
+    private var diskWait: UInt64 { now.since(saver.saves.oldestRequestedAt ?? now) }
+
+    private func assess(hasEvidence: Bool) -> ServiceState {
+        let timeout = settings.requestTimeoutMilliseconds
+        // A leader of an older release sends only heartbeats. Unless a peer serves, an election may still be due.
+        let election =
+            hasEvidence || settings.fastFailover ? 0 : 2 * settings.electionTimeoutMilliseconds
+        var lacksLeader =
+            time.since(leaderContact)
+            >= max(HealthLimits.tolerance, election + 3 * settings.heartbeatMilliseconds)
+        var isLagging = lag.isLagging || status.isStalled
+        #if SIMULATION
+            if ServerBug.isolationUnnoticed.isPlanted { lacksLeader = false }
+            if ServerBug.lagUnnoticed.isPlanted { isLagging = status.isStalled }
+        #endif
+        if lacksLeader { return .noLeader }
+        if status.hasLocalCorruption { return .corrupt }
+        if isOutOfSpace { return .outOfSpace }
+        if diskWait >= timeout { return .diskStalled }
+        if isLagging { return .lagging }
+        if status.cannotForward { return .cannotForward }
+        // Under NOSPACE a member stays ready, as in etcd.
+        if status.isDiskFull { return .diskFull }
+        if time.since(commitProgress.time) >= timeout, !status.isOutOfSpace { return .noCommits }
+        return diskWait >= HealthLimits.slowDisk ? .slowDisk : .healthy
+    }
+
+    /// Whether a follower's full disk is about to stop it, while the others accept writes.
+    ///
+    /// Its clients leave while their requests can still complete, so that none fails.
+    private var isOutOfSpace: Bool {
+        guard status.isDiskFull, !status.isOutOfSpace, node.role != .leader,
+            !resources.diskSpace.isFull(node.leader ?? node.id) || health.state == .outOfSpace
+        else { return false }
+        return health.state == .outOfSpace
+            || !log.space.canAccept(2 * ReplicaLimits.logReserveBytes)
+            || pages.overlayBytes >= settings.overlayBytesMax / 4 * 3
+    }
+
+    private func sendBeaconIfDue() {
+        guard !peers.isEmpty else { return }
+        #if SIMULATION
+            if settings.isFirstRelease { return }
+        #endif
+        let delay = max(
+            time.since(leaderContact), time.since(commitProgress.time), lag.milliseconds(at: time))
+        var beacon = HealthBeacon(
+            state: health.state,
+            takesClients: health == MemberHealth() && delay <= HealthLimits.freshness
+                && hasCaughtUp && !status.refusesAsLearner,
+            incarnation: status.incarnation, applied: lastBeacon.content.applied,
+            heard: peers.filter { $0.isHeard(at: time) }.map(\.id), reached: reached,
+            voting: settings.voting, failureDomain: settings.failureDomain)
+        guard beacon != lastBeacon.content || now.since(lastBeacon.time) >= HealthLimits.beacon
+        else { return }
+        beacon.applied = status.applied
+        lastBeacon = (beacon, now)
+        for peer in peers { output.send(beacon, to: peer.id) }
+    }
+}
