@@ -4,6 +4,7 @@
 internal import Calls
 internal import Etcd
 package import Formatting
+internal import Member
 
 extension JSON {
     /// A number with at most three decimals.
@@ -57,7 +58,15 @@ extension Diagnosis {
             ("certificate_expiry", JSON(report?.certificateExpiry?.timeText)),
             ("links", JSON((report?.links ?? []).map(json))),
         ]
-        return JSON(identity + statistics)
+        let current = report?.state == nil ? nil : report
+        let service: [(String, JSON)] = [
+            ("service_state", JSON(survey.state(of: member)?.rawValue)),
+            ("turns_clients_away", JSON(report?.has(.turnsClientsAway) == true)),
+            ("leader_priority", JSON(current.map { Int64($0.leaderPriority) })),
+            ("failure_domain", JSON(current?.failureDomain == "" ? nil : current?.failureDomain)),
+            ("never_votes", JSON(report?.has(.neverVotes) == true)),
+        ]
+        return JSON(identity + statistics + service)
     }
 
     private func json(_ archive: ArchiveProgress) -> JSON {

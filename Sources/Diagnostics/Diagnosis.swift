@@ -15,6 +15,9 @@ package struct Finding {
         case differentClusters = "different-clusters"
         case memberDown = "member-down"
         case partition
+        case turnsClientsAway = "turns-clients-away"
+        case failureDomain = "failure-domain"
+        case neverVote = "never-vote"
         case peerRejected = "peer-rejected"
         case peerURL = "peer-url"
         case newConnections = "new-connections"
@@ -94,7 +97,7 @@ package struct Diagnosis {
         var all = survey.availabilityFindings + survey.certificateFindings
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
         all += survey.archiveFindings + survey.memberFindings + survey.standbyFindings
-        all += survey.quotaRuleFindings
+        all += survey.quotaRuleFindings + survey.healthFindings + survey.voteFindings
         // Report logged errors only if every other finding is just a risk; a more severe finding may explain them.
         if all.allSatisfy({ $0.impact == .risk }) { all += survey.loggedErrors }
         all += survey.restartFindings
@@ -146,6 +149,7 @@ package struct Diagnosis {
         if report.has(.hung) { return "hung" }
         if !survey.isFollowing(member) { return "no leader" }
         if survey.isLagging(member) { return "lagging" }
+        if report.has(.turnsClientsAway) { return "not serving" }
         return member.clientFailure.map { "up, but \($0.fault.label)" } ?? "up"
     }
 

@@ -5,6 +5,7 @@
 
 package import Calls
 package import Etcd
+package import Member
 
 /// One member's state; unknown numbers are 0.
 package struct MemberReport: FieldMessage {
@@ -29,6 +30,9 @@ package struct MemberReport: FieldMessage {
         case steppedDown
         /// The member's disk is too small for the snapshot that it needs.
         case lacksSnapshotSpace
+        case turnsClientsAway
+        /// The member lets the leader move votes, and may or must not have one itself.
+        case movesVotes, neverVotes
     }
 
     package var id: UInt64 = 0
@@ -105,6 +109,15 @@ package struct MemberReport: FieldMessage {
     package var standby: StandbyReport?
     /// Nil if the member's release does not report it.
     package var supervisor: Supervisor?
+    private var stateName = ""
+    package var leaderPriority: Int32 = 0
+    package var failureDomain = ""
+
+    /// Nil if the member's release does not report it.
+    package var state: ServiceState? {
+        get { ServiceState(rawValue: stateName) }
+        set { stateName = newValue?.rawValue ?? "" }
+    }
 
     package init(id: UInt64 = 0, clusterID: UInt64 = 0, archive: ArchiveProgress? = nil) {
         (self.id, self.clusterID, self.archive) = (id, clusterID, archive)
@@ -190,6 +203,9 @@ package struct MemberReport: FieldMessage {
         try fields.field(48, &quotas)
         try fields.field(49, &space)
         try fields.field(50, &exceededLimits)
+        try fields.field(51, &stateName)
+        try fields.field(52, &leaderPriority)
+        try fields.field(53, &failureDomain)
     }
 }
 

@@ -4,6 +4,7 @@
 internal import Calls
 internal import Etcd
 internal import Formatting
+internal import Member
 
 extension Survey {
     var availabilityFindings: [Finding] {
@@ -85,6 +86,11 @@ extension Survey {
         guard leader != nil,
             let awaited = voters.first(where: { $0.report?.awaitsSnapshot == true })
         else {
+            if leader?.report?.state == .noCommits {
+                return Finding(
+                    .quorumLost, .critical, "Too few voters persist writes, so writes fail.",
+                    evidence: evidence, fix: enough + "Resolve the other findings.")
+            }
             return Finding(
                 .quorumLost, .critical, "There is no leader, so writes fail.", evidence: evidence,
                 fix: enough
@@ -174,7 +180,7 @@ extension Survey {
         return Finding(
             .memberDown, .degradation,
             "\(member.name) \(fault.isListening ? "cannot take part" : "is down or unreachable"): \(label).",
-            evidence: evidence,
+            evidence: evidence + voteOutlook(of: member),
             fix: (hasSuccessor && tolerance >= 0 ? removal : "") + fault.advice(forPeer: member))
     }
 

@@ -71,7 +71,7 @@ extension Survey {
     private var idleLearners: Finding? {
         // Require a report: a learner on an older release sends none, and may be connected without having any data.
         let ready = members.filter {
-            $0.row.isLearner && $0.report != nil && isFollowing($0) && !isLagging($0)
+            $0.row.isLearner && $0.report?.has(.neverVotes) == false && isWorking($0)
         }
         guard (voters.count + ready.count - 1) / 2 > (voters.count - 1) / 2 else { return nil }
         return Finding(

@@ -3,6 +3,7 @@
 
 package import Calls
 package import Etcd
+internal import Member
 
 /// What is known of a cluster at one moment.
 package struct Survey {
@@ -174,7 +175,7 @@ package struct Survey {
     /// Whether a member is stalled, or is further behind than in-flight entries explain.
     func isLagging(_ member: Member) -> Bool {
         guard let leader = leader?.report, let report = member.report else { return false }
-        return report.has(.stalled) || report.awaitsSnapshot
+        return report.state == .lagging || report.has(.stalled) || report.awaitsSnapshot
             || report.applied < leader.earlierCommitted
     }
 
@@ -182,22 +183,28 @@ package struct Survey {
     package func isFollowing(_ member: Member) -> Bool {
         guard let leader else { return false }
         guard let report = member.report else { return isConnected(member) }
-        return report.leader == leader.row.id && !report.has(.hung)
+        return report.leader == leader.row.id && !report.has(.hung) && report.state != .noLeader
     }
 
     /// How many more voters may fail; negative if there is no quorum.
     package var tolerance: Int {
         let able = voters.count { isFollowing($0) && $0.report?.awaitsSnapshot != true }
-        guard able >= quorum else { return -1 }
-        return max(0, voters.count(where: isWorking) - quorum)
+        guard able >= quorum, leader?.report?.state != .noCommits else { return -1 }
+        // Two followers without a link could not replace their leader.
+        var working = voters.filter(isWorking)
+        Self.dropUnconnected(from: &working) { one, other in
+            one.report?.has(.partial) != false
+                || one.report?.link(to: other.row.id)?.isConnected != false
+        }
+        return max(0, working.count - quorum)
     }
 
-    /// Whether a member follows the leader, has caught up, and still responds to it.
+    /// Whether a member follows the leader, is fit to vote, and still responds to it.
     func isWorking(_ member: Member) -> Bool {
         let isCutOff = leader?.report.map {
             $0.link(to: member.row.id)?.isUnresponsive == true && !$0.reaches(member.row.id)
         }
-        return isFollowing(member) && !isLagging(member) && isCutOff != true
+        return (state(of: member)?.isFitToVote ?? isFollowing(member)) && isCutOff != true
     }
 
     /// The recent leader changes, newest first.

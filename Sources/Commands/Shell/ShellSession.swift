@@ -93,7 +93,7 @@ final class ShellSession {
         case (".cluster", 1): Console.printLine(text(of: try members()))
         case (".leader", 1): try showLeader()
         case (".describe", 2):
-            // Martlet has no failure domains or weights, so both are reported as 0.
+            // Martlet has no weights, and names its failure domains (`martlet status`), so both are reported as 0.
             let address = try member(at: words[1]).nodeAddress
             Console.printLine(
                 format == .json

@@ -21,7 +21,7 @@ struct CheckedPoll {
     /// Makes the first poll; deadlines are in monotonic nanoseconds.
     init(_ endpoints: EndpointFlags, until deadline: UInt64) {
         poll = ClusterPoll(endpoints)
-        first = poll.run(until: deadline)
+        first = poll.runUntilSettled(until: deadline)
         relays = first
         begun = Dictionary(
             first.flatMap(\.reports).compactMap(\.restart).map { ($0.run, $0.begun) }
@@ -45,7 +45,7 @@ struct CheckedPoll {
             until: MonotonicClock.nanoseconds + 5 * pollNanoseconds,
             pollNanoseconds: pollNanoseconds)
         // A member may have failed meanwhile.
-        let last = checked.poll.run(until: MonotonicClock.nanoseconds + pollNanoseconds)
+        let last = checked.poll.runUntilSettled(until: MonotonicClock.nanoseconds + pollNanoseconds)
         checked.record(last)
         let committed = Survey(attempts: checked.first).reporting.map(\.report.committed).max() ?? 0
         return (Survey(attempts: checked.updating(last, dropsOld: true)), committed)

@@ -4,6 +4,7 @@
 internal import Calls
 internal import Diagnostics
 internal import Etcd
+internal import Machine
 internal import Member
 internal import Server
 internal import Transport
@@ -45,6 +46,19 @@ struct ClusterPoll {
             attempt.isGiven = endpoints.urls.contains(url)
             return attempt
         }
+    }
+
+    /// Like `run`, but asks again while the leader seems to be changing; members pause between their rounds.
+    func runUntilSettled(until deadline: UInt64) -> [Survey.Attempt] {
+        var attempts = run(until: deadline)
+        while MonotonicClock.nanoseconds < deadline, Survey(attempts: attempts).mayBeChangingLeader
+        {
+            let again = run(until: deadline)
+            // A round that the deadline has cut short would show members as down.
+            guard MonotonicClock.nanoseconds < deadline else { break }
+            attempts = again
+        }
+        return attempts
     }
 
     private static func query(

@@ -3,6 +3,7 @@
 
 internal import Diagnostics
 internal import Formatting
+internal import Member
 internal import Server
 
 extension Diagnosis {
@@ -19,6 +20,10 @@ extension Diagnosis {
             lines.append(
                 "Desired size: \(newest.desiredSize > 0 ? "\(newest.desiredSize)" : "not set")")
             lines.append("Failure detection: \(failureDetection)")
+            lines += setting("Leader priorities", usual: "0") { "\($0.leaderPriority)" }
+            lines += setting("Failure domains", usual: "none") {
+                $0.failureDomain.isEmpty ? "none" : $0.failureDomain
+            }
             lines += leaderChanges
         }
         for finding in findings {
@@ -53,6 +58,16 @@ extension Diagnosis {
             report.alarms.isEmpty ? "-" : report.alarms.joined(separator: ","),
             report.lastBackup > 0 ? "\(Units.duration(seconds: backupAge)) ago" : "-", expiry,
         ]
+    }
+
+    /// A line with each member's value of a setting, unless all have the usual one.
+    private func setting(_ title: String, usual: String, _ value: (MemberReport) -> String)
+        -> [String]
+    {
+        let known = survey.reporting.filter { $0.report.state != nil }
+        guard known.contains(where: { value($0.report) != usual }) else { return [] }
+        let values = known.map { "\($0.name)=\(value($0.report))" }
+        return ["\(title): \(values.joined(separator: ", "))"]
     }
 
     private var leaderChanges: [String] {

@@ -149,7 +149,9 @@ enum StatusCommand {
         to diagnosis: inout Diagnosis, from reached: [Survey.Attempt], _ endpoints: EndpointFlags,
         until deadline: UInt64
     ) {
-        let martlets = reached.filter { $0.reports.first?.isEtcd == false }
+        let martlets = reached.filter {
+            !$0.reports[0].isEtcd && !$0.reports[0].has(.turnsClientsAway)
+        }
         guard
             let busiest = martlets.max(by: {
                 $0.reports[0].busiestPerSecond < $1.reports[0].busiestPerSecond

@@ -4,6 +4,7 @@
 
 internal import Calls
 internal import Etcd
+internal import Member
 
 package struct StopVerdict {
     package enum Outcome: String {
@@ -57,14 +58,8 @@ package struct StopVerdict {
             reasons.append("\(voter.name) \(reason).")
             return false
         }
-        // Drop the worst connected voter until the rest can all reach each other.
-        while true {
-            let missing = working.map { one in working.filter { !Self.areConnected(one, $0) } }
-            guard let worst = missing.indices.max(by: { missing[$0].count < missing[$1].count }),
-                let other = missing[worst].first
-            else { break }
-            reasons.append(
-                "\(working.remove(at: worst).name) has no working connection with \(other.name).")
+        for (dropped, other) in Survey.dropUnconnected(from: &working, by: Self.areConnected) {
+            reasons.append("\(dropped.name) has no working connection with \(other.name).")
         }
         guard working.count < survey.quorum else {
             notes += reasons
@@ -79,16 +74,11 @@ package struct StopVerdict {
     /// Why a voter cannot be counted on to commit writes; nil if it can.
     private func unfitness(of voter: Survey.Member, committed: UInt64) -> String? {
         guard let report = voter.report else { return "does not respond" }
-        if !survey.isFollowing(voter) { return "follows no leader" }
-        if survey.isLagging(voter) || report.applied < committed || report.has(.receivingSnapshot) {
-            return "has not caught up"
+        if let state = survey.state(of: voter), !state.isFitToVote { return state.text }
+        if report.applied < committed || report.has(.receivingSnapshot) {
+            return ServiceState.lagging.text
         }
-        if report.has(.diskFull) { return "has a full disk" }
-        if report.has(.corrupt) { return "has a corrupt database" }
         if report.has(.refusesBatch) { return "lacks memory" }
-        if report.diskWaitMilliseconds >= Survey.diskWaitMillisecondsMax {
-            return "is waiting for its disk"
-        }
         let wal = report.restart?.problems.first {
             $0.cause == RestartProblem.Cause.wal.rawValue
         }

@@ -53,7 +53,7 @@ struct StatusPage {
             respond(HTTPResponse(status: 200, headers: headers, body: body))
         }
         guard path == Self.dataPath else { return send("text/html", Self.document) }
-        reporter.collect(on: loop) { [observer = reporter.observer] reports in
+        reporter.collectSettled(on: loop) { [observer = reporter.observer] reports in
             let survey = Survey(reports: reports)
             let own: [(String, JSON)] = [
                 ("viewed_from", JSON(reports.first.map { survey.name(of: $0.id) })),

@@ -57,6 +57,18 @@ final class ClusterReporter: Sendable {
         reports.hop(to: loop).assumeIsolated().whenSuccess(done)
     }
 
+    /// Like `collect`, but makes further rounds while the leader seems to be changing.
+    func collectSettled(
+        on loop: any EventLoop, retries: Int = 2, _ done: @escaping ([MemberReport]) -> Void
+    ) {
+        collect(on: loop) { [self] reports in
+            guard retries > 0, Survey(reports: reports).mayBeChangingLeader else {
+                return done(reports)
+            }
+            collectSettled(on: loop, retries: retries - 1, done)
+        }
+    }
+
     private func begin(_ promise: EventLoopPromise<[MemberReport]>, on loop: any EventLoop) {
         observer.refresh()
         observer.refreshQuotas()

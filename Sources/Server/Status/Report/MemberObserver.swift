@@ -203,6 +203,9 @@ final class MemberObserver: Sendable {
         where status.alarmKinds & 1 << UInt8(kind.rawValue) != 0 {
             report.alarms.append(name)
         }
+        let health = status.health
+        report.state = health.state
+        report.set(.turnsClientsAway, if: health.turnsClientsAway)
         report.set(.diskFull, if: status.isDiskFull)
         report.set(.corrupt, if: status.hasLocalCorruption)
         report.set(.stalled, if: status.isStalled)
@@ -229,6 +232,10 @@ final class MemberObserver: Sendable {
             .compactsAutomatically,
             if: configuration.autoCompaction != .off || status.access != .readWrite)
         report.set(.hasManualMembership, if: !configuration.allowsAutomaticJoin)
+        report.leaderPriority = configuration.leaderPriority
+        report.failureDomain = configuration.failureDomain
+        report.set(.movesVotes, if: configuration.voting != .fixed)
+        report.set(.neverVotes, if: configuration.voting == .never)
         report.set(.skipsFsync, if: configuration.unsafeNoFsync)
     }
 

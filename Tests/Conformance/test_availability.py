@@ -1,0 +1,117 @@
+"""test_availability.py: a few cells of `make availability`, and its measures.
+
+Belongs here: that clients leave a sick member while its fault lasts, and that the health checks say so.
+Never here: time limits, or the comparison with etcd, which need an idle host.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from availability.cell import prepare
+from availability.events import Event, Record
+from availability.faults import run
+from availability.measures import MEMBERS, SICK, Measures, Run, measure
+from availability.rig import Rig
+from availability.verdict import broken_promises, regressions
+from etcdctl import TOOLS
+from status import flags_of
+
+
+@pytest.fixture
+def rig(tmp_path: Path) -> Iterator[Rig]:
+    with ExitStack() as cleanup:
+        yield Rig(cleanup, tmp_path, fast_failover=False)
+
+
+def wait_for(rig: Rig, *sources: str, count: int = 1) -> None:
+    since = time.time()
+    for source in sources:
+        rig.wait(lambda source=source: rig.record.succeeds(source, since, count), f"'{source}' succeeds")
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
+@pytest.mark.martlet
+@pytest.mark.parametrize("cell", ["full-disk.follower", "hung-disk.leader", "isolated-closing.follower"])
+def test_clients_leave_a_member_that_cannot_serve(rig: Rig, cell: str) -> None:
+    # With less memory, fewer writes exhaust what hides a full disk.
+    rig.sick.flags.append(f"--martlet-memory-limit={128 << 20}")
+    fault, record = prepare(rig, cell), rig.record
+    fault.begin()
+
+    def turns_clients_away() -> bool:
+        fault.sustain()
+        return record.fails(f"{SICK} put") and record.of(f"{SICK} put")[-1].error.startswith(("Protocol", "SSL"))
+    rig.wait(turns_clients_away, "the member drops its clients' connections")
+    for check in (f"{SICK} readyz", f"{SICK} health"):
+        rig.wait(lambda check=check: record.of(check)[-1].error.startswith("503"), f"'{check}' responds with 503")
+    rig.wait(lambda: record.fails("status tolerance"), "status says that no failure is tolerated")
+    wait_for(rig, "gateway", f"{SICK} livez", "status quorum")
+    for _ in range(6):
+        run(TOOLS / "bin/etcdctl-3.5", *flags_of(rig.cluster), "--dial-timeout=20s", "--command-timeout=20s",
+            "put", "k", "v")
+    revision = rig.cluster.client(rig.healthy).revision()
+    rig.wait(lambda: record.of("gateway watch")[-1].revision >= revision, "the watch is current")
+    fault.prove()
+    fault.end()
+    wait_for(rig, f"{SICK} put", f"{SICK} readyz", "status tolerance")
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
+@pytest.mark.martlet
+def test_every_member_serves_although_a_link_of_the_leader_is_cut(rig: Rig) -> None:
+    fault = prepare(rig, "cut-link.leader")
+    fault.begin()
+    rig.wait(lambda: rig.cluster.agreed() == rig.healthy.number, "the member that reaches both others leads")
+    wait_for(rig, "gateway", *(f"{member} {probe}" for member in MEMBERS for probe in ("put", "readyz")), count=2)
+    rig.wait(lambda: rig.record.fails("status tolerance"), "status says that no failure is tolerated")
+    fault.prove()
+
+
+def measured(*more: Event, **failing: range) -> Measures:
+    """A fault of 30 s with one event per second and source. Each keyword has the seconds in which a source fails."""
+    sources = ["go", "go watch", "single", "status quorum", "status tolerance", f"{SICK} livez"]
+    sources += [f"{member} {probe}" for member in MEMBERS for probe in ("put", "readyz", "health")]
+    record = Record()
+    record.events += more
+    for source in sources:
+        for second in range(60):
+            fails = second in failing.get(source.replace(" ", "_"), ())
+            record.events.append(Event(source, second, second, 0 if fails else second, "failed" * fails))
+    return measure(record, Run(0, 30, ""))
+
+
+STOPPED = dict.fromkeys(("n0_put", "n0_readyz", "n0_health", "status_tolerance"), range(3, 30))
+
+
+@pytest.mark.parametrize(("failing", "expected"), [
+    ({"go": range(3, 9)}, []),
+    ({"go": range(3, 11)}, ["go: 2 failures over 5 s after the member stopped serving"]),
+    ({"n0_readyz": range(14, 30)}, []),
+    ({"n0_readyz": range(15, 30)}, ["readyz contradicted the clients for 11 s"]),
+    ({"n1_health": range(12)}, ["health contradicted the clients for 11 s"]),
+    ({"status_tolerance": range(0)}, ["status contradicted the clients for 22 s"]),
+    ({"status_quorum": range(12)}, ["status contradicted the clients for 11 s"]),
+])
+def test_the_verdict_names_a_broken_promise(failing: dict[str, range], expected: list[str]) -> None:
+    assert list(broken_promises(measured(**STOPPED | failing), is_knowable=True)) == expected
+
+
+def test_the_verdict_names_each_measure_that_is_worse_than_on_etcd() -> None:
+    bad = measured(Event("go lease", 20, 20), go=range(3, 13), go_watch=range(3, 60), single=range(3, 50),
+                   n0_livez=range(3, 9))
+    assert list(regressions(bad, bad)) == list(regressions(measured(), bad)) == []
+    assert list(regressions(bad, measured())) == [
+        "livez: seconds of failure: 5, against etcd's 0", "one endpoint: seconds of outage: 23, against etcd's 1",
+        "one endpoint: seconds to recover: 20, against etcd's 0", "go: failed requests: 10, against etcd's 0",
+        "go: seconds of outage: 11, against etcd's 1", "go: seconds of a stale watch: 27, against etcd's 0",
+        "go: lost leases: 1, against etcd's 0"]
+    assert "go: the lease was lost" in broken_promises(bad, is_knowable=True)
+    assert list(broken_promises(bad, is_knowable=False)) == []

@@ -1,0 +1,75 @@
+"""test_turning_away.py: what the client port of a member does while it turns clients away.
+
+Belongs here: probes, commands and handshakes. Never here: the faults that cause it (test_availability.py).
+"""
+
+from __future__ import annotations
+
+import http.client
+import subprocess
+
+import grpc
+import pytest
+
+from cluster import Cluster, wait_until
+from etcdctl import TOOLS
+from migration import martlet, refused
+from status import finding, status
+
+pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
+
+
+def get(member, path):
+    connection = http.client.HTTPConnection(member.endpoint, timeout=20)
+    try:
+        connection.request("GET", path)
+        return connection.getresponse().status
+    finally:
+        connection.close()
+
+
+def test_a_member_without_a_quorum_serves_only_probes_and_operators(tmp_path, request):
+    with Cluster(3, flags=("--martlet-close-when-isolated",)) as cluster:
+        last, *others = cluster.members
+        cluster.client(last).put(b"/k", b"v")
+        watch = subprocess.Popen([TOOLS / "bin/etcdctl-3.5", f"--endpoints={last.url}", "watch", "--rev=1", "/k"],
+                                 stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        request.addfinalizer(watch.kill)
+        assert watch.stdout.readline() == b"PUT\n"
+        for member in others:
+            member.kill()
+        at = f"--endpoints={last.url}"
+        _, document = finding("turns-clients-away", at, saying="follows no leader")
+        assert document["members"][0]["service_state"] == "no-leader"
+        assert b"no leader" in watch.communicate(timeout=30)[1]
+        paths = ("/livez", "/health?serializable=true", "/metrics", "/readyz", "/health")
+        assert [get(last, path) for path in paths] == [200, 200, 200, 503, 503]
+        with pytest.raises(ConnectionError):
+            get(last, "/version")
+        curl = ["curl", "-sf", "--noproxy", "*", "--max-time", "20", "--http2-prior-knowledge"]
+        assert subprocess.run([*curl, f"{last.url}/livez"], capture_output=True).stdout == b"ok\n"
+        assert subprocess.run([*curl, f"{last.url}/version"], capture_output=True).stdout == b""
+        refused("shell", "SELECT 1", at, saying="martlet status")
+        martlet("snapshot", "save", str(tmp_path / "rescue.db"), at)
+        assert b"/k" in (tmp_path / "rescue.db").read_bytes()
+
+        with grpc.insecure_channel(last.endpoint) as channel:
+            connected = grpc.channel_ready_future(channel)
+            with pytest.raises(grpc.FutureTimeoutError):
+                connected.result(timeout=1)
+            others[0].start(wait=False)
+            connected.result(timeout=60)
+        wait_until(lambda: get(last, "/readyz") == 200, "readiness")
+
+
+def test_status_shows_priorities_and_a_crowded_domain():
+    with Cluster(3, start=False) as cluster:
+        for member, domain, priority in zip(cluster.members, "aab", (0, 0, -1), strict=True):
+            member.flags += [f"--martlet-failure-domain={domain}", f"--martlet-leader-priority={priority}"]
+            member.start(wait=False)
+        at = (f"--endpoints={cluster.endpoints}", "--timeout=20s")
+        cluster.wait_agreed()
+        finding("failure-domain", *at, saying="2 of 3 voters: n0, n1")
+        assert [member["leader_priority"] for member in status(*at)["members"]] == [0, 0, -1]
+        text = martlet("status", *at, status=None).stdout
+        assert "Leader priorities: n0=0, n1=0, n2=-1\nFailure domains: n0=a, n1=a, n2=b\n" in text
