@@ -43,7 +43,9 @@ enum SnapshotSaveCommand {
             client.skipMember()
             wasLeaderless = try isLeaderless(client)
         }
+        let asked = client.currentURL
         let size = try receive(from: client, into: output)
+        if client.currentURL != asked { wasLeaderless = try isLeaderless(client) }
         try output.finish(byteCount: size)
         if let obstacle = client.obstacle
             ?? (wasLeaderless ? "a member without a leader" : nil)

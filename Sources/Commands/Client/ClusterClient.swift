@@ -52,7 +52,7 @@ final class ClusterClient {
         self.awaitsRecovery = awaitsRecovery
     }
 
-    private var currentURL: EndpointURL { endpoints.urls[position % endpoints.urls.count] }
+    var currentURL: EndpointURL { endpoints.urls[position % endpoints.urls.count] }
 
     /// The endpoint in use and the reason, if it failed its health check.
     var obstacle: String? { connection?.obstacle.map { "\(currentURL): \($0)" } }
