@@ -83,9 +83,7 @@ def test_requests_outlast_a_cut_that_ends_after_a_retransmission():
     """TCP retransmits after 3 s, and left to itself again after 6 s, when the connection is closed as idle."""
     with Cluster(3, network=True, fast_failover=True, flags=("--enable-v2",)) as cluster:
         with Failovers(cluster) as load:
-            leader, follower = cluster.leader(), cluster.follower()
-            cluster.network.cut(leader, follower)
-            cluster.network.cut(follower, leader)
+            cluster.network.isolate(cluster.follower())  # a leadership transfer would bypass a single cut link
             time.sleep(3.6)  # the length of the cut is what is tested
             cluster.network.heal()
             wait_until(lambda: any(swap.ended - swap.began > 3.5 for swap in load.swaps),
