@@ -174,7 +174,8 @@ final class HealthMonitor: ReplicaPart {
         if status.cannotForward { return .cannotForward }
         // Under NOSPACE a member stays ready, as in etcd.
         if status.isDiskFull { return .diskFull }
-        if time.since(commitProgress.time) >= timeout, !status.isOutOfSpace { return .noCommits }
+        let awaitsQuorum = !status.isOutOfSpace && !status.leadsAsSoleVoter
+        if awaitsQuorum, time.since(commitProgress.time) >= timeout { return .noCommits }
         return diskWait >= HealthLimits.slowDisk ? .slowDisk : .healthy
     }
 
