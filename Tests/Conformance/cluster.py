@@ -18,10 +18,8 @@ from __future__ import annotations
 
 import os
 import shutil
-import signal
 import time
 from collections.abc import Callable
-from contextlib import suppress
 from pathlib import Path
 
 import grpc
@@ -95,21 +93,6 @@ class Member(Server):
                 f"--peer-key-file={self.peer_pair.key}",
                 f"--peer-trusted-ca-file={ca}", "--peer-client-cert-auth"]
         return line + ([] if self.cluster.fast_failover else [NO_FAST_FAILOVER]) + self.flags
-
-    def pause(self) -> None:
-        """SIGSTOP: alive for the network, dead for everybody. Returns once no thread of it runs any more."""
-        self.process.send_signal(signal.SIGSTOP)
-        wait_until(self.is_paused, "all its threads stand still")
-
-    def is_paused(self) -> bool:
-        for thread in Path(f"/proc/{self.process.pid}/task").iterdir():
-            with suppress(OSError):  # One that ended meanwhile.
-                if (thread / "stat").read_text().rpartition(")")[2].split()[0] != "T":
-                    return False
-        return True
-
-    def resume(self) -> None:
-        self.process.send_signal(signal.SIGCONT)
 
     def slow_disk(self, milliseconds: int) -> None:
         """From now on each sync of its disk takes so much longer; 0 ends that."""

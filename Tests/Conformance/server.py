@@ -24,6 +24,7 @@ import tempfile
 import time
 import zlib
 from collections import deque
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -285,6 +286,24 @@ class Server:
     def kill(self) -> int:
         """SIGKILL, as a crash."""
         return self.end(signal.SIGKILL)
+
+    def pause(self) -> None:
+        """Stops the process, and waits for all its threads: they can still respond after SIGSTOP is sent."""
+        self.process.send_signal(signal.SIGSTOP)
+        deadline = time.monotonic() + STOP_SECONDS
+        while not self.is_paused():
+            assert time.monotonic() < deadline, "a thread still runs after SIGSTOP"
+            time.sleep(0.05)
+
+    def is_paused(self) -> bool:
+        for thread in Path(f"/proc/{self.process.pid}/task").iterdir():
+            with suppress(OSError):  # One that ended meanwhile.
+                if (thread / "stat").read_text().rpartition(")")[2].split()[0] != "T":
+                    return False
+        return True
+
+    def resume(self) -> None:
+        self.process.send_signal(signal.SIGCONT)
 
     def end(self, number: int, seconds: float = STOP_SECONDS) -> int:
         """Sends a signal that ends the process and waits until it is gone."""

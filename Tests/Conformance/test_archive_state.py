@@ -340,7 +340,7 @@ def test_a_process_that_was_reverted_to_a_snapshot_of_its_memory_starts_a_chain(
         martlet("backup", "check", f"--endpoints={server.endpoint}")
         put_archived(client, place, b"/a", b"before")
         # A copy plays the discarded future of the paused process, and the chain then gets its token back.
-        server.process.send_signal(signal.SIGSTOP)
+        server.pause()
         shutil.copytree(server.data_dir, future.data_dir, symlinks=True, dirs_exist_ok=True)
         [mark] = place.glob("archive/*/writer")
         token = mark.read_bytes()

@@ -143,7 +143,7 @@ def test_a_write_with_an_unknown_outcome_is_not_repeated_and_blocks_the_promotio
     standby, ours = follow(source)
     forward(standby)
     ours.put(b"/once")
-    source.process.send_signal(signal.SIGSTOP)
+    source.pause()
     with pytest.raises(grpc.RpcError) as raised:
         ours.put(b"/once")
     assert (raised.value.code(), raised.value.details()) == (
@@ -166,7 +166,7 @@ def test_a_stall_of_the_source_does_not_fail_a_write(stack, follow):
     source, _ = stack.enter_context(serving(etcd="3.5"))
     standby, ours = follow(source)
     forward(standby)
-    source.process.send_signal(signal.SIGSTOP)
+    source.pause()
     with ThreadPoolExecutor() as pool:
         writing = pool.submit(ours.put, b"/a")
         wait_until(lambda: "cannot forward to the source" in standby.log(), "the retirement of the connection")

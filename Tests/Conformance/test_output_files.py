@@ -31,7 +31,7 @@ def test_overlapping_saves_share_no_file_and_keep_a_target_that_appeared(tmp_pat
     target = tmp_path / "out.db"
     with Server() as paused:
         command = [binary(), "snapshot", "save", target, f"--endpoints={paused.endpoint}"]
-        os.kill(paused.process.pid, signal.SIGSTOP)
+        paused.pause()
         try:
             saves = [subprocess.Popen(command, stderr=subprocess.PIPE, text=True) for _ in range(2)]
             wait_until(lambda: len(list(tmp_path.glob("*.part"))) == 2, "each save has a temporary file")
@@ -56,7 +56,7 @@ def test_a_dangling_link_is_kept(server, tmp_path):
 def test_a_signal_leaves_no_temporary_file(tmp_path, number, action):
     target = tmp_path / "out.db"
     with Server() as paused:
-        os.kill(paused.process.pid, signal.SIGSTOP)
+        paused.pause()
         try:
             save = subprocess.Popen(["env", f"--{action}-signal={number.name}", binary(), "snapshot", "save", target,
                                      f"--endpoints={paused.endpoint}"])
