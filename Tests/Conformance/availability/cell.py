@@ -35,7 +35,7 @@ def prepare(rig: Rig, cell: str, go_clients: Path | None = None, kube_bin: Path 
     sources = ["gateway", "gateway watch", *(f"{SICK} {probe}" for probe in ("put", "readyz", "health", "livez"))]
     if go_clients:
         start_go_clients(rig, go_clients, api_server)
-        sources += ["go", "go watch", "single", *(["kube", "kube watch"] if kube_bin else [])]
+        sources += ["go", "go watch", "single", "remote", *(["kube", "kube watch"] if kube_bin else [])]
     for source in sources:
         rig.wait(partial(rig.record.succeeds, source, count=2), f"'{source}' succeeds before the fault")
     # A busy host may have caused an election or a timeout.
@@ -60,7 +60,8 @@ def run(rig: Rig, fault: Fault, seconds: float) -> Run:
 
     def is_recovered() -> bool:
         time.sleep(0.2)
-        return time.time() > ended + RECOVERY_SECONDS or rig.record.succeeds("single", ended, count=10)
+        return time.time() > ended + RECOVERY_SECONDS or all(
+            rig.record.succeeds(source, ended, count=10) for source in ("single", "remote"))
     rig.wait(is_recovered, "the end of the run", 2 * RECOVERY_SECONDS)
     with rig.cluster.connect(rig.healthy, DEADLINE_SECONDS) as client:
         for name in ("go", "gateway"):

@@ -24,6 +24,7 @@ const interval = 200 * time.Millisecond
 
 var (
 	endpoints = flag.String("endpoints", "", "client URLs, the sick member's first")
+	isLocal   = flag.Bool("local", false, "run only the client with one endpoint, on the member's host")
 	apiServer = flag.String("api-server", "", "URL of kube-apiserver, if there is one")
 	ca        = flag.String("cacert", "", "CA of the servers")
 	cert      = flag.String("cert", "", "client certificate")
@@ -141,7 +142,11 @@ func main() {
 	// The keepalive settings are kube-apiserver's.
 	config := clientv3.Config{Endpoints: urls[:1], TLS: must(files.ClientConfig()), Logger: zap.NewNop(),
 		DialKeepAliveTime: 30 * time.Second, DialKeepAliveTimeout: 10 * time.Second}
-	go putAndGet("single", must(clientv3.New(config)))
+	if *isLocal {
+		putAndGet("single", must(clientv3.New(config)))
+		return
+	}
+	go putAndGet("remote", must(clientv3.New(config)))
 	if *apiServer != "" {
 		web := &http.Client{Transport: &http.Transport{
 			TLSClientConfig: must(files.ClientConfig()), ForceAttemptHTTP2: true}}

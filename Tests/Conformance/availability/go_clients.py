@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import json
 import time
+from functools import partial
 from pathlib import Path
+from typing import IO
 
 import urllib3
 
@@ -42,11 +44,12 @@ def start_api_server(rig: Rig, kube_bin: Path) -> str:
 
 
 def start_go_clients(rig: Rig, program: Path, api_server: str) -> None:
-    output = rig.launch("clients", [
-        str(program), *flags_of(rig.cluster), f"--api-server={api_server}", f"--watch={WATCHED_PREFIX}",
-        f"--deadline={DEADLINE_SECONDS}s", f"--ttl={LEASE_SECONDS}"])
-
-    def read() -> None:
+    def read(output: IO[bytes]) -> None:
         for line in output:
             rig.record.events.append(Event(**json.loads(line)))
-    rig.in_background(read)
+
+    command = [str(program), *flags_of(rig.cluster), f"--deadline={DEADLINE_SECONDS}s"]
+    rig.in_background(partial(read, rig.launch("clients", [
+        *command, f"--api-server={api_server}", f"--watch={WATCHED_PREFIX}", f"--ttl={LEASE_SECONDS}"])))
+    rig.in_background(partial(read, rig.launch("local-client", [
+        *rig.network.launcher(rig.sick.number), *command, "--local", f"--endpoints={rig.local_url}"])))

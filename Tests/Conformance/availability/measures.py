@@ -48,6 +48,7 @@ class Measures:
     refusing: float  # As `not_live`, but without the probes that timed out.
     single_outage: float
     single_recovery: float
+    remote_recovery: float  # As `single_recovery`, but from another host.
     probe_interval: float  # It exceeds 1 s as far as the test itself lacked CPU time.
 
 
@@ -85,8 +86,8 @@ def measure(record: Record, run: Run) -> Measures:
     refusing = longest((event.start, bool(event.error) and event.end - event.start < DEADLINE_SECONDS / 2)
                        for event in during(f"{SICK} livez"))
     interval = mean(later.start - earlier.start for earlier, later in pairwise(during(f"{SICK} livez")))
-    return Measures(clients, contradictions, not_live, refusing, outage(during("single"), run), recovery(record, run),
-                    interval)
+    return Measures(clients, contradictions, not_live, refusing, outage(during("single"), run),
+                    recovery(record, "single", run), recovery(record, "remote", run), interval)
 
 
 def failure_periods(events: list[Event]) -> list[tuple[float, float]]:
@@ -119,8 +120,8 @@ def longest(samples: Iterable[tuple[float, bool]]) -> float:
     return max((times[-1] - times[0] for times in runs), default=0)
 
 
-def recovery(record: Record, run: Run) -> float:
-    """The time from the end of the fault until the client with one endpoint is served without further failures."""
-    events = record.of("single", run.ended)
+def recovery(record: Record, source: str, run: Run) -> float:
+    """The time from the end of the fault until a client with one endpoint is served without further failures."""
+    events = record.of(source, run.ended)
     last_failure = max((event.start for event in events if event.error), default=0)
     return min((event.end - run.ended for event in events if event.start > last_failure), default=RECOVERY_SECONDS)

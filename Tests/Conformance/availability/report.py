@@ -22,6 +22,10 @@ def failed(name: str) -> Callable[[Measures], str]:
     return lambda m: f"{m.clients[name].failed}/{m.clients[name].requests}" if name in m.clients else "-"
 
 
+def recovery_text(seconds: float) -> str:
+    return f"{seconds:.0f}" + "+" * (seconds >= RECOVERY_SECONDS)
+
+
 COLUMNS: dict[str, Callable[[Measures], str]] = {
     "Failed: API server": failed("kube"), "Go": failed("go"), "Gateway": failed("gateway"),
     "Outage, s": lambda m: f"{max(client.outage for client in m.clients.values()):.0f}",
@@ -30,7 +34,8 @@ COLUMNS: dict[str, Callable[[Measures], str]] = {
     "Wrong health, s": lambda m: f"{max(m.contradictions.values()):.0f}",
     "Not live, s": lambda m: f"{m.not_live:.0f}",
     "One endpoint: outage, s": lambda m: f"{m.single_outage:.0f}",
-    "Recovery, s": lambda m: f"{m.single_recovery:.0f}" + "+" * (m.single_recovery >= RECOVERY_SECONDS),
+    "Recovery, s": lambda m: recovery_text(m.single_recovery),
+    "Remote recovery, s": lambda m: recovery_text(m.remote_recovery),
 }
 
 

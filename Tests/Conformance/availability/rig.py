@@ -49,6 +49,8 @@ class Rig:
             member.initial_cluster = self.cluster.initial_cluster()
             member.log_path.touch()
             cleanup.callback(shutil.copy, member.log_path, logs / f"{member.name}.log")
+        self.local_url = f"https://{HOST}:{self.sick.port}"
+        self.sick.flags.append(f"--listen-client-urls={self.sick.url},{self.local_url}")
         self.tls = ssl.create_default_context(cafile=pairs.ca)
         self.tls.load_cert_chain(pairs.client.cert, pairs.client.key)
         self.closing = threading.Event()
