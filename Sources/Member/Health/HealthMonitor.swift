@@ -15,8 +15,6 @@ final class HealthMonitor: ReplicaPart {
     private(set) var peers: [PeerHealth] = []
     private var diversion: DiversionPolicy
     private var lag = LagDetector()
-    /// When this member last turned clients away for lack of a leader.
-    private var lastOutage: Tick?
     /// Whether a quorum has confirmed the state since the start, which is when the client ports open.
     private var hasCaughtUp = false
     /// The newest index that a leader is known to have applied.
@@ -138,14 +136,11 @@ final class HealthMonitor: ReplicaPart {
         if peer?.freshBeacon(at: time)?.heard.contains(node.id) != false {
             leaderContact = max(leaderContact, peer?.lastHeard ?? time)
         }
-        if health.state == .noLeader, health.turnsClientsAway {
-            lag.presumeLagging()
-            lastOutage = time
-        }
+        if health.state == .noLeader, health.turnsClientsAway { lag.noteOutage(at: time) }
         // After an outage, only a new beacon shows how far the leader has come; an older release sends none.
         if let beacon = peer?.freshBeacon(at: time) {
             leaderApplied = beacon.applied
-        } else if let lastOutage, time.since(lastOutage) < HealthLimits.freshness {
+        } else if let outage = lag.lastOutage, time.since(outage) < HealthLimits.freshness {
             return
         }
         lag.update(applied: status.applied, target: leaderApplied, now: time)
@@ -156,8 +151,8 @@ final class HealthMonitor: ReplicaPart {
     private func assess(hasEvidence: Bool) -> ServiceState {
         let timeout = settings.requestTimeoutMilliseconds
         // A leader of an older release sends only heartbeats. Unless a peer serves, an election may still be due.
-        let election =
-            hasEvidence || settings.fastFailover ? 0 : 2 * settings.electionTimeoutMilliseconds
+        let awaitsElection = !hasEvidence && !settings.fastFailover && health.state != .noLeader
+        let election = awaitsElection ? 2 * settings.electionTimeoutMilliseconds : 0
         var lacksLeader =
             time.since(leaderContact)
             >= max(HealthLimits.tolerance, election + 3 * settings.heartbeatMilliseconds)

@@ -9,11 +9,13 @@ struct LagDetector {
     private var goal: (index: LogIndex, since: Tick)?
     /// Set when a goal is overdue, and cleared only when one is reached promptly.
     private(set) var isLagging = false
+    /// When the member last turned clients away for lack of a leader; nil once it has caught up.
+    private(set) var lastOutage: Tick?
 
     func milliseconds(at now: Tick) -> UInt64 { now.since(goal?.since ?? now) }
 
     /// Counts the member as lagging until it has shown otherwise.
-    mutating func presumeLagging() { isLagging = true }
+    mutating func noteOutage(at now: Tick) { (isLagging, lastOutage) = (true, now) }
 
     /// - Parameter target: the index that the leader is known to have applied.
     mutating func update(applied: LogIndex, target: LogIndex, now: Tick) {
