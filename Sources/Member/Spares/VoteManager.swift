@@ -34,7 +34,10 @@ final class VoteManager: ReplicaPart {
         case .movable:
             // A slow disk may be no slower than those of the voters.
             let state = monitor[member]?.freshBeacon(at: monitor.time)?.state
-            return (state == .slowDisk || state?.isFitToVote == true) && !isOverdue(member)
+            guard state == .slowDisk || state?.isFitToVote == true else { return false }
+            // A joining member has reserved its vote, and loses that only to a spare.
+            return !isOverdue(member)
+                || members.published.rows.contains { $0.member == member && $0.role == .joining }
         }
     }
 
