@@ -6,6 +6,8 @@ internal import Etcd
 struct LeaderBackoff {
     /// The longest back-off, which is also that after a fault, in units of `ReplicaSettings.preferenceMilliseconds`.
     static let unitsMax: UInt64 = 30
+    /// The minimum time for which a back-off is remembered after its end, in the same units.
+    private static let memoryUnits: UInt64 = 12
 
     private(set) var end = Tick(milliseconds: 0)
     /// The back-off after the last transfer to the member, and when that is forgotten.
@@ -16,7 +18,7 @@ struct LeaderBackoff {
     /// Records a transfer to the member; if another is soon needed, this one has failed or not lasted.
     mutating func noteTransfer(unit: UInt64, now: Tick) {
         let length = now < last.expiry ? min(2 * last.milliseconds, Self.unitsMax * unit) : unit
-        last = (length, now.advanced(milliseconds: 2 * length))
+        last = (length, now.advanced(milliseconds: length + max(length, Self.memoryUnits * unit)))
         extend(to: now.advanced(milliseconds: length))
     }
 }

@@ -65,6 +65,17 @@ import Testing
         #expect(world[leader].status.health == MemberHealth(state: .noCommits))
     }
 
+    @Test("the back-off of a leader that fails every 30 s grows, and a long pause resets it")
+    func leaderBackoff() {
+        var backoff = LeaderBackoff()
+        let seconds = [30, 30, 30, 30, 600].map { (pause: UInt64) in
+            let now = backoff.end.advanced(milliseconds: 1000 * pause)
+            backoff.noteTransfer(unit: 10_000, now: now)
+            return backoff.end.since(now) / 1000
+        }
+        #expect(seconds == [10, 20, 40, 80, 10])
+    }
+
     @Test("each relapse doubles the time for which a member must serve before it takes clients")
     func probation() {
         var policy = DiversionPolicy(closesWhenIsolated: false)
