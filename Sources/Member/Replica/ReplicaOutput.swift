@@ -10,6 +10,8 @@ package protocol ReplicaOutput: AnyObject {
     func eventBytesWaiting(on loop: Int) -> Int
     /// The bytes of responses that were posted to any loop and are not yet consumed.
     var responseBytesWaiting: Int { get }
+    /// The part of `responseBytesWaiting` that waits for one loop.
+    func responseBytesWaiting(on loop: Int) -> Int
     /// Sends a Raft message, which may be lost but must not be delayed by other traffic.
     func send(_ message: Message)
     /// Sends a beacon, which may be lost; a member of an older release gets none.
@@ -43,6 +45,8 @@ package protocol ReplicaOutput: AnyObject {
 extension ReplicaOutput {
     /// Defaults to 0, for hosts whose event loops consume messages immediately.
     var responseBytesWaiting: Int { 0 }
+
+    func responseBytesWaiting(on loop: Int) -> Int { 0 }
 
     func note(_ activity: ReplicaActivity) {}
 

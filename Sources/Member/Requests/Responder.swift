@@ -34,7 +34,7 @@ final class Responder: ReplicaPart {
                 retryableCalls[ticket] = nil
                 retryableCalls.releaseSpareCapacity()
             }
-            switch droppingIfOverBudget(outcome) {
+            switch droppingIfOverBudget(outcome, on: Int(ticket.loop)) {
             case .message(let bytes): output.post(.response(ticket, bytes), to: Int(ticket.loop))
             case .failure(let status): output.post(.failure(ticket, status), to: Int(ticket.loop))
             case .notTaken: break
@@ -88,9 +88,12 @@ final class Responder: ReplicaPart {
     }
 
     /// Replaces a large response with an error if the event loops' queued responses exceed their budget.
-    private func droppingIfOverBudget(_ outcome: RequestOutcome) -> RequestOutcome {
+    ///
+    /// A loop that has taken all its responses is exempt, so that one busy loop does not fail the clients of all.
+    private func droppingIfOverBudget(_ outcome: RequestOutcome, on loop: Int) -> RequestOutcome {
         guard case .message(let bytes) = outcome, bytes.count > ClientMemory.smallBytesMax,
-            output.responseBytesWaiting > settings.memory.queuedResponseBytes
+            output.responseBytesWaiting > settings.memory.queuedResponseBytes,
+            output.responseBytesWaiting(on: loop) > 0
         else { return outcome }
         return .failure(EtcdError.responseDropped.status)
     }

@@ -119,6 +119,8 @@ final class LoopDispatcher: ReplicaOutput {
 
     var responseBytesWaiting: Int { mailboxes.reduce(0) { $0 + $1.responseBytesWaiting } }
 
+    func responseBytesWaiting(on loop: Int) -> Int { mailboxes[loop].responseBytesWaiting }
+
     func eventBytesWaiting(on loop: Int) -> Int {
         mailboxes[loop].eventBytesWaiting + outgoingEventBytes[loop]
     }
