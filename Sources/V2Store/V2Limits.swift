@@ -21,6 +21,8 @@ package enum V2Limits {
     package static let timeLagMax: Int64 = 5_000_000_000
     /// How many nanoseconds a wall clock may differ from the stored offset before it counts as stepped.
     package static let clockErrorMax: Int64 = 1_000_000_000
+    /// How long a request is presumed to wait for its execution at most, in nanoseconds.
+    static let requestDelayMax: Int64 = 10_000_000_000
     /// The latest allowed expiry, in Unix nanoseconds.
     ///
     /// It is decades below `Int64.max`, so that it cannot overflow when periods without a leader postpone expiries.
