@@ -33,6 +33,7 @@ final class ClusterClient {
     let endpoints: EndpointFlags
     private let timeout: Int
     private let awaitsRecovery: Bool
+    private let needsLeader: Bool
     private var connection: MemberSearch.Connection?
     /// The auth token; empty without authentication, and nil before a login.
     private(set) var token: String?
@@ -44,12 +45,13 @@ final class ClusterClient {
     ///   - timeout: the timeout of each attempt, in milliseconds.
     ///   - token: the auth token of an earlier login, which avoids logging in again.
     ///   - awaitsRecovery: whether a call is retried through an election; otherwise each member gets it at most once.
+    ///   - needsLeader: false for calls that read a member's local state.
     init(
         _ endpoints: EndpointFlags, timeout: Int = 10_000, token: String? = nil,
-        awaitsRecovery: Bool = true
+        awaitsRecovery: Bool = true, needsLeader: Bool = true
     ) {
         (self.endpoints, self.timeout, self.token) = (endpoints, timeout, token)
-        self.awaitsRecovery = awaitsRecovery
+        (self.awaitsRecovery, self.needsLeader) = (awaitsRecovery, needsLeader)
     }
 
     var currentURL: EndpointURL { endpoints.urls[position % endpoints.urls.count] }
@@ -164,7 +166,7 @@ final class ClusterClient {
         do throws(ClientError) {
             let found = try MemberSearch.connect(
                 endpoints, from: position, failed: failed,
-                graceNanoseconds: min(round, 4) * Self.graceNanoseconds)
+                graceNanoseconds: min(round, 4) * Self.graceNanoseconds, needsLeader: needsLeader)
             (connection, position, hasConnected) = (found, found.index, true)
             return found
         } catch {

@@ -28,8 +28,10 @@ enum MemberSearch {
     ///   - first: the position of the preferred endpoint; the others follow in their order.
     ///   - failed: the positions of members that have already failed the call, which are only a fallback.
     ///   - graceNanoseconds: how long the last endpoint has before a member that does not serve is accepted.
+    ///   - needsLeader: if false, any member that responds will do.
     static func connect(
-        _ endpoints: EndpointFlags, from first: Int, failed: Set<Int>, graceNanoseconds: UInt64
+        _ endpoints: EndpointFlags, from first: Int, failed: Set<Int>, graceNanoseconds: UInt64,
+        needsLeader: Bool
     ) throws(ClientError) -> Connection {
         let parallel = Parallel<Result<Connection, ClientError>>()
         let count = endpoints.urls.count
@@ -55,7 +57,9 @@ enum MemberSearch {
                     if !reasons.contains("\(error)") { reasons.append("\(error)") }
                 }
             }
-            if let serving = found.first(where: { $0.obstacle == nil && !failed.contains($0.index) }
+            if let serving = found.first(where: {
+                ($0.obstacle == nil || !needsLeader) && !failed.contains($0.index)
+            }
             ) {
                 return serving
             }

@@ -58,7 +58,7 @@ final class ShellSession {
         timeout = Int(try flags.integer("timeout", in: 1...60_000, of: .milliseconds(1)))
         connection = ClusterClient(
             try EndpointFlags(flags, nodes: Self.nodes(flags)), timeout: timeout,
-            awaitsRecovery: false)
+            awaitsRecovery: false, needsLeader: !isLocal)
     }
 
     /// The addresses given by --servers; nil if etcdctl's flags select the endpoints.
