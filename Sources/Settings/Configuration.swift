@@ -28,6 +28,7 @@ package struct Configuration: Sendable, Equatable {
     package var socketReusePort = false
     /// Whether a member without a leader turns clients away instead of serving serializable reads.
     package var closesWhenIsolated = false
+    package var closesWhenSick = true
 
     // Bootstrap and membership.
     package var initialAdvertisePeerURLs: [EndpointURL] = []

@@ -92,7 +92,8 @@ final class HealthMonitor: ReplicaPart {
         updateProgress()
         let hasEvidence = peers.contains { $0.freshBeacon(at: time)?.takesClients == true }
         let (state, before) = (assess(hasEvidence: hasEvidence), health)
-        diversion.update(state, hasEvidence: hasEvidence, now: time)
+        let mayDivert = hasEvidence && settings.closesWhenSick
+        diversion.update(state, hasEvidence: mayDivert, now: time)
         health = MemberHealth(state: state, turnsClientsAway: diversion.turnsClientsAway)
         if health != before {
             status.note(health)

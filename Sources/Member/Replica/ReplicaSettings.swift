@@ -69,6 +69,8 @@ package struct ReplicaSettings: Sendable {
     package var failureDomain = ""
     /// Whether a member without a leader turns clients away even without evidence that another serves.
     package var closesWhenIsolated = false
+    /// Whether a member that cannot serve leaves its clients to one that can.
+    package var closesWhenSick = true
     /// The members of a new cluster; the first leader persists them.
     package var initialMembers: [MemberRow]
     /// The source of which a new cluster becomes a standby; empty for an ordinary cluster.

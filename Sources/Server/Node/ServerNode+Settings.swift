@@ -27,6 +27,7 @@ extension ServerNode {
         settings.voterReplacementMilliseconds = configuration.voterReplacementMilliseconds
         settings.failureDomain = configuration.failureDomain
         settings.closesWhenIsolated = configuration.closesWhenIsolated
+        settings.closesWhenSick = configuration.closesWhenSick
         settings.executor.minimumLeaseTTL = configuration.minimumLeaseTTLSeconds
         settings.executor.quotaBytes = configuration.quotaBackendBytes.map(QuotaThresholds.limit)
         settings.executor.strictReconfigCheck = configuration.strictReconfigCheck

@@ -74,6 +74,9 @@ extension FlagTable {
             prevents an election.
             """),
         Flag(
+            "martlet-close-when-sick", default: "true", .member, .boolean(\.closesWhenSick),
+            "Turn clients away while this member cannot serve and another can."),
+        Flag(
             "martlet-close-when-isolated", default: "false", .member,
             .boolean(\.closesWhenIsolated),
             """

@@ -47,9 +47,11 @@ import Testing
         #expect(world.leader != leader && closings(in: world) == 0)
     }
 
-    @Test("a follower with a hung disk turns clients away until its evidence expires")
-    func hungDisk() throws {
-        let world = try ClusterWorld(3)
+    @Test(
+        "a follower with a hung disk turns clients away until its evidence expires",
+        arguments: [true, false])
+    func hungDisk(closes: Bool) throws {
+        let world = try ClusterWorld(3) { $0.closesWhenSick = closes }
         let leader = try #require(world.awaitLeader())
         let (sick, other) = ((leader + 1) % 3, (leader + 2) % 3)
         world.run(milliseconds: 1000)
@@ -57,7 +59,8 @@ import Testing
         _ = world.ask(leader, .put("a", "1"))
         world.run(milliseconds: 8000)
         #expect(
-            world[sick].status.health == MemberHealth(state: .diskStalled, turnsClientsAway: true))
+            world[sick].status.health == MemberHealth(state: .diskStalled, turnsClientsAway: closes)
+        )
         world.kill(other)
         _ = world.ask(leader, .put("a", "2"))
         world.run(milliseconds: 6000)
