@@ -58,3 +58,4 @@ after=$(term)
 "$HERE/cluster.sh" same -d "$DIR"
 echo "new Raft terms during the run: $((after - before))"
 if [ -n "$HANG" ]; then wait "$hanging"; else [ "$before" = "$after" ]; fi
+if [ -z "$HANG" ] && grep 'turning clients away' "$DIR"/n*/log >&2; then exit 1; fi

@@ -2,7 +2,7 @@
 
 The exit status is 0 if every action ran and there was no finding, and 1 otherwise. A finding is a member that was
 killed or exited, an election that was not requested, a bystander that waited 2 s or lost its lease, a call without a
-byte or an error for 60 s, or a wrong result.
+byte or an error for 60 s, a wrong result, or (without --busy-host) a member that turned clients away.
 """
 
 from __future__ import annotations

@@ -129,6 +129,10 @@ def run(options: Options) -> bool:
         leadership = Leadership(cluster, report, options.seed % 3, min(max(options.seconds / 4, 5), 45))
         workspace = Workspace(cluster.members, report, options.hold, options.light)
         _load(options, cluster, leadership, workspace)
+        for member in () if options.busy_host else cluster.members:
+            for line in member.whole_log().splitlines():
+                if "turning clients away" in line:
+                    report.finding("closed", f"{member.name}: {line}")
         peaks = [f"peak anonymous memory of {guard.name}: {guard.peak / MIB:.0f} MiB" for guard in cluster.guards]
         return report.conclude(options.only, [
             *peaks, f"peak database size in use: {leadership.database_peak / 1e6:.0f} MB",
