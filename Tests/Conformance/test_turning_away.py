@@ -5,8 +5,12 @@ Belongs here: probes, commands and handshakes. Never here: the faults that cause
 
 from __future__ import annotations
 
+import ctypes
 import http.client
+import os
 import subprocess
+from contextlib import contextmanager
+from pathlib import Path
 
 import grpc
 import pytest
@@ -60,6 +64,33 @@ def test_a_member_without_a_quorum_serves_only_probes_and_operators(tmp_path, re
             others[0].start(wait=False)
             connected.result(timeout=60)
         wait_until(lambda: get(last, "/readyz") == 200, "readiness")
+
+
+@contextmanager
+def replica_thread_stopped(member):
+    seize, interrupt, detach, any_thread = 0x4206, 0x4207, 17, 0x40000000  # From sys/ptrace.h and bits/waitflags.h.
+    tasks = Path(f"/proc/{member.pid}/task").iterdir()
+    [thread] = [int(task.name) for task in tasks if (task / "comm").read_text().startswith("NIO-ELT-1")]
+    ptrace = ctypes.CDLL(None).ptrace
+    assert ptrace(seize, thread, None, None) == ptrace(interrupt, thread, None, None) == 0
+    os.waitpid(thread, any_thread)
+    try:
+        yield
+    finally:
+        assert ptrace(detach, thread, None, None) == 0
+
+
+def test_a_member_whose_replica_thread_is_blocked_turns_clients_away():
+    with Cluster(3) as cluster:
+        sick = cluster.members[(cluster.wait_agreed() + 1) % 3]
+        wait_until(lambda: status(f"--endpoints={cluster.endpoints}")["tolerated_failures"], "all members are fit")
+        with replica_thread_stopped(sick):
+            wait_until(lambda: "unresponsive thread" in sick.log(), "the member notices it")
+            assert [get(sick, path) for path in ("/livez", "/readyz")] == [200, 503]
+            with pytest.raises(ConnectionError):
+                get(sick, "/version")
+        wait_until(lambda: get(sick, "/readyz") == 200, "readiness")
+        assert get(sick, "/version") == 200
 
 
 def test_status_shows_priorities_and_a_crowded_domain():

@@ -93,6 +93,7 @@ final class HealthMonitor: ReplicaPart {
         let hasEvidence = peers.contains { $0.freshBeacon(at: time)?.takesClients == true }
         let (state, before) = (assess(hasEvidence: hasEvidence), health)
         let mayDivert = hasEvidence && settings.closesWhenSick
+        status.mayDivert = mayDivert
         diversion.update(state, hasEvidence: mayDivert, now: time)
         health = MemberHealth(state: state, turnsClientsAway: diversion.turnsClientsAway)
         if health != before {

@@ -35,6 +35,8 @@ package final class SharedStatus: Sendable {
     private let atomicStalled = Atomic<Bool>(false)
     private let atomicStoreFailed = Atomic<Bool>(false)
     private let atomicHungLoop = Atomic<Int>(-1)
+    private let atomicMayDivert = Atomic<Bool>(false)
+    private let atomicReplicaBlocked = Atomic<Bool>(false)
     private let atomicOldestSave = Atomic<UInt64>(0)
     private let atomicPending = Atomic<Int>(0)
     private let atomicFailed = Atomic<Int>(0)
@@ -251,7 +253,20 @@ package final class SharedStatus: Sendable {
         var health = lockedHealth.withLock { $0 }
         if health.state.serves, cannotForward { health.state = .cannotForward }
         if hungLoop != nil { health.state = .hung }
+        if isReplicaBlocked { health = MemberHealth(state: .hung, turnsClientsAway: true) }
         return health
+    }
+
+    /// Whether the replica's last assessment found a peer to which it could leave its clients.
+    package var mayDivert: Bool {
+        get { atomicMayDivert.load(ordering: .relaxed) }
+        set { atomicMayDivert.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Only `BlockageDetector` sets it.
+    package var isReplicaBlocked: Bool {
+        get { atomicReplicaBlocked.load(ordering: .relaxed) }
+        set { atomicReplicaBlocked.store(newValue, ordering: .relaxed) }
     }
 
     func note(_ health: MemberHealth) { lockedHealth.withLock { $0 = health } }

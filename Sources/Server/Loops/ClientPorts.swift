@@ -156,6 +156,14 @@ final class ClientPortOpener: @unchecked Sendable {
     private var ports: ClientPorts?
     let diversion = ClientDiversion { Endpoints.isDiagnostic($0) }
 
+    /// Applies the member's current health; the lock keeps an older one from overtaking it.
+    func divertClients(by status: SharedStatus) {
+        monitor.lock()
+        defer { monitor.unlock() }
+        let health = status.health
+        diversion.set(health.turnsClientsAway, lacksLeader: health.state == .noLeader)
+    }
+
     /// Records a condition that affects when the ports open, and wakes the thread to check again.
     func record(_ reason: ClientGate.Condition) {
         monitor.lock()

@@ -34,6 +34,7 @@ final class Watchdog {
 
     private var watched: [WatchedLoop]
     private let status: SharedStatus
+    private let blockage: BlockageDetector?
     private let logger: Logger
     private let keepaliveNanoseconds: UInt64?
     private let sendKeepalive: () -> Void
@@ -45,10 +46,11 @@ final class Watchdog {
     ///   - keepaliveNanoseconds: how often to call `sendKeepalive` while all loops respond; nil for never.
     init(
         loops: [any EventLoop], status: SharedStatus, logger: Logger, keepaliveNanoseconds: UInt64?,
-        sendKeepalive: @escaping () -> Void
+        blockage: BlockageDetector? = nil, sendKeepalive: @escaping () -> Void
     ) {
         watched = loops.map { WatchedLoop(loop: $0) }
         self.status = status
+        self.blockage = blockage
         self.logger = logger
         self.keepaliveNanoseconds = keepaliveNanoseconds
         self.sendKeepalive = sendKeepalive
@@ -66,12 +68,13 @@ final class Watchdog {
             check()
             nextCheck = now + Self.checkIntervalNanoseconds
         }
-        guard let keepaliveNanoseconds else { return nextCheck }
+        let next = min(nextCheck, blockage?.turn(now: now) ?? .max)
+        guard let keepaliveNanoseconds else { return next }
         if now >= nextKeepalive {
             if status.hungLoop == nil { sendKeepalive() }
             nextKeepalive = now + keepaliveNanoseconds
         }
-        return min(nextCheck, nextKeepalive)
+        return min(next, nextKeepalive)
     }
 
     private func check() {
@@ -101,9 +104,15 @@ final class Watchdog {
 extension ServerNode {
     /// Creates a watchdog for this node's loops, to be used from the node's start until just before it stops.
     func makeWatchdog() -> Watchdog {
-        Watchdog(
+        let blockage = BlockageDetector(peerGroup.next(), status: status) {
+            [status, portOpener, logger] in
+            ServerNode.log(.readinessChanged(status.health), logger)
+            portOpener.divertClients(by: status)
+        }
+        return Watchdog(
             loops: Array(peerGroup.makeIterator()) + Array(group.makeIterator()), status: status,
-            logger: logger, keepaliveNanoseconds: ServiceManager.keepaliveNanoseconds
+            logger: logger, keepaliveNanoseconds: ServiceManager.keepaliveNanoseconds,
+            blockage: blockage
         ) { ServiceManager.notify(.alive) }
     }
 }

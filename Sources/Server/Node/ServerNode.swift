@@ -57,7 +57,7 @@ final class ServerNode {
     private var logWriter: LogWriter?
     private let loops: LoopSet
     private let probes: ProbePorts
-    private let portOpener = ClientPortOpener()
+    let portOpener = ClientPortOpener()
     private let authSettings: AuthSettings
     /// Uses at most half of the processors, so that a burst of logins cannot starve other requests.
     private let pool = ComputePool(threads: max(1, Processors.used / 2))
@@ -135,7 +135,7 @@ final class ServerNode {
             meter: ReplicaMeter(configuration, metrics: metrics, logger: logger),
             events: ServerNode.listener(
                 settings.member, configuration, directory, checkpoints, portOpener, peers,
-                clusterFiles, group, metrics, membership, logger, ended))
+                clusterFiles, group, metrics, membership, status, logger, ended))
         member = try ServerNode.storing(in: directory) { [inbox] () throws(StorageError) in
             try HostedMember(
                 settings, on: opened, in: directory, preVote: configuration.preVote, inbox: inbox,
@@ -298,7 +298,7 @@ final class ServerNode {
         _ member: MemberRow, _ configuration: Configuration, _ directory: DataDirectory,
         _ checkpoints: CheckpointWork, _ portOpener: ClientPortOpener, _ peers: PeerNetwork,
         _ files: ClusterFiles?, _ group: MultiThreadedEventLoopGroup, _ metrics: Metrics,
-        _ membership: MembershipLog, _ logger: Logger,
+        _ membership: MembershipLog, _ status: SharedStatus, _ logger: Logger,
         _ ended: @escaping @Sendable (NodeExitReason) -> Void
     ) -> @Sendable (ReplicaEvent) -> Void {
         let initialMembers = configuration.initialCluster.count
@@ -314,9 +314,7 @@ final class ServerNode {
             case .quotaRuleReached(let refusal): metrics.quotas.note(refusal, logger)
             case .quotaRuleChanged(let rule): metrics.quotas.forgetRefusals(by: rule)
             case .readable: portOpener.record(.readable)
-            case .readinessChanged(let health):
-                portOpener.diversion.set(
-                    health.turnsClientsAway, lacksLeader: health.state == .noLeader)
+            case .readinessChanged: portOpener.divertClients(by: status)
             case .membersChanged(let rows, let removed):
                 membership.log(rows)
                 if rows.map(\.id) == [member.id], initialMembers > 1 {

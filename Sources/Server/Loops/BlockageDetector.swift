@@ -1,0 +1,57 @@
+// BlockageDetector.swift: turns clients away while the replica's thread is blocked, as by a read from a hung disk.
+// Belongs here: distinguishing a blocked thread from a busy one. Never here: liveness (Watchdog.swift).
+// The replica cannot report this itself. It also receives the beacons, so its last assessment is the only evidence.
+
+internal import Glibc
+internal import Member
+internal import NIOCore
+internal import Synchronization
+
+/// Watches the CPU time of the replica's thread; `turn` is confined to one other thread.
+final class BlockageDetector {
+    private final class Clock: Sendable {
+        let id = Mutex<clockid_t?>(nil)
+    }
+
+    private static let intervalNanoseconds: UInt64 = 1_000_000_000
+    /// Checks are counted rather than time, so that a pause of the whole process is no blockage.
+    private static let missedMax = 3
+
+    private let clock = Clock()
+    private let loop: any EventLoop
+    private let status: SharedStatus
+    private let changed: () -> Void
+    private var lastTime = timespec()
+    private var missed = 0
+    private var nextCheck: UInt64 = 0
+
+    init(_ loop: any EventLoop, status: SharedStatus, changed: @escaping () -> Void) {
+        (self.loop, self.status, self.changed) = (loop, status, changed)
+        loop.execute { [clock] in
+            var id = clockid_t()
+            if pthread_getcpuclockid(pthread_self(), &id) == 0 { clock.id.withLock { $0 = id } }
+        }
+    }
+
+    /// Runs the check if it is due; returns when to call again, in monotonic nanoseconds.
+    func turn(now: UInt64) -> UInt64 {
+        if now >= nextCheck {
+            check()
+            nextCheck = now + Self.intervalNanoseconds
+        }
+        // A single node has nobody to leave its clients to, and should not wake up for nothing.
+        return status.leadsAsSoleVoter && !status.mayDivert ? .max : nextCheck
+    }
+
+    private func check() {
+        var time = timespec()
+        guard let id = clock.id.withLock({ $0 }), clock_gettime(id, &time) == 0 else { return }
+        let hasRun = (time.tv_sec, time.tv_nsec) != (lastTime.tv_sec, lastTime.tv_nsec)
+        (lastTime, missed) = (time, hasRun || !status.mayDivert ? 0 : missed + 1)
+        // A thread that is merely idle runs this.
+        if missed == 1 { loop.execute {} }
+        guard status.isReplicaBlocked != (missed >= Self.missedMax) else { return }
+        status.isReplicaBlocked.toggle()
+        changed()
+    }
+}
