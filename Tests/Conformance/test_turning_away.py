@@ -9,6 +9,7 @@ import ctypes
 import http.client
 import os
 import subprocess
+import time
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -70,7 +71,7 @@ def test_a_member_without_a_quorum_serves_only_probes_and_operators(tmp_path, re
 def replica_thread_stopped(member):
     seize, interrupt, detach, any_thread = 0x4206, 0x4207, 17, 0x40000000  # From sys/ptrace.h and bits/waitflags.h.
     tasks = Path(f"/proc/{member.pid}/task").iterdir()
-    [thread] = [int(task.name) for task in tasks if (task / "comm").read_text().startswith("NIO-ELT-1")]
+    [thread] = [int(task.name) for task in tasks if (task / "comm").read_text().startswith("NIO-ELT-2-")]
     ptrace = ctypes.CDLL(None).ptrace
     assert ptrace(seize, thread, None, None) == ptrace(interrupt, thread, None, None) == 0
     os.waitpid(thread, any_thread)
@@ -83,13 +84,21 @@ def replica_thread_stopped(member):
 def test_a_member_whose_replica_thread_is_blocked_turns_clients_away():
     with Cluster(3) as cluster:
         sick = cluster.members[(cluster.wait_agreed() + 1) % 3]
-        wait_until(lambda: status(f"--endpoints={cluster.endpoints}")["tolerated_failures"], "all members are fit")
-        with replica_thread_stopped(sick):
-            wait_until(lambda: "unresponsive thread" in sick.log(), "the member notices it")
-            assert [get(sick, path) for path in ("/livez", "/readyz")] == [200, 503]
-            with pytest.raises(ConnectionError):
-                get(sick, "/version")
-        wait_until(lambda: get(sick, "/readyz") == 200, "readiness")
+
+        def is_noticed():
+            """A thread that is stopped before it has heard a healthy peer, or inside a lock, shows nothing."""
+            time.sleep(1)
+            count = sick.log().count("unresponsive thread")
+            with replica_thread_stopped(sick):
+                time.sleep(6)
+                if sick.log().count("unresponsive thread") == count:
+                    return False
+                assert [get(sick, path) for path in ("/livez", "/readyz")] == [200, 503]
+                with pytest.raises(ConnectionError):
+                    get(sick, "/version")
+            return True
+        wait_until(is_noticed, "the member notices it")
+        wait_until(lambda: "serves again" in sick.log().rpartition("turning clients away")[2], "the recovery")
         assert get(sick, "/version") == 200
 
 

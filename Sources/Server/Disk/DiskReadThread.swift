@@ -47,8 +47,14 @@ final class DiskReadThread: @unchecked Sendable {
         requested.signal()
         var callsLeft = Self.callsMax
         while true {
-            finished.wait(
-                monitor, untilNanoseconds: MonotonicClock.nanoseconds + Self.intervalNanoseconds)
+            if callsLeft > 0 {
+                finished.wait(
+                    monitor, untilNanoseconds: MonotonicClock.nanoseconds + Self.intervalNanoseconds
+                )
+            } else {
+                // `BlockageDetector` recognizes a thread that uses no CPU time at all.
+                finished.wait(monitor)
+            }
             if case .finished(let result) = state {
                 state = .idle
                 return try result.get()

@@ -106,8 +106,8 @@ extension ServerNode {
     func makeWatchdog() -> Watchdog {
         let blockage = BlockageDetector(peerGroup.next(), status: status) {
             [status, portOpener, logger] in
-            ServerNode.log(.readinessChanged(status.health), logger)
             portOpener.divertClients(by: status)
+            ServerNode.log(.readinessChanged(status.health), logger)
         }
         return Watchdog(
             loops: Array(peerGroup.makeIterator()) + Array(group.makeIterator()), status: status,
