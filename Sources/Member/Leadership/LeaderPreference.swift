@@ -29,8 +29,8 @@ struct LeaderPreference {
         var unfitTerm: Term?
         /// Since when it reaches every member that the leader does, and another.
         var reachesMoreSince: Tick?
-        /// The last term in which it was chosen; if that term goes on, the transfer has failed.
-        var chosenTerm: Term?
+        /// The last term in which it was chosen for its links; if that term goes on, the transfer has failed.
+        var bridgingTerm: Term?
         var backoff = LeaderBackoff()
     }
 
@@ -104,7 +104,7 @@ struct LeaderPreference {
             peers[voter] = peer
             guard let healthy = peer.healthySince else { continue }
             let isBackedOff = now < peer.backoff.end
-            if isBackedOff, peer.chosenTerm == term { continue }
+            if isBackedOff, peer.bridgingTerm == term { continue }
             // Members notice at different moments that another has died or returned.
             let bridges =
                 now.since(peer.reachesMoreSince ?? now) >= (isBackedOff ? unit : 0) + 2
@@ -124,8 +124,8 @@ struct LeaderPreference {
         guard let best else { return nil }
         noteTransfer(to: best.member, now: now)
         peers[best.member]?.reachesMoreSince = nil
-        peers[best.member]?.chosenTerm = node.term
         guard best.merit.gain == 0 else {
+            peers[best.member]?.bridgingTerm = node.term
             return (best.member, "that member reaches members that this one does not")
         }
         attemptCount += 1
