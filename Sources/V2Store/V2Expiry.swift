@@ -90,9 +90,8 @@ package struct V2Clock {
     /// - Parameters:
     ///   - requestTime: Unix time in nanoseconds on the member that received the request.
     ///   - isForwarded: whether that member is not the leader.
-    ///   - isFromClient: false for the periodic command, which also reports small steps of the clock.
     mutating func begin(
-        _ tables: TreeTables, requestTime: Int64, isForwarded: Bool, isFromClient: Bool, now: Tick
+        _ tables: TreeTables, requestTime: Int64, isForwarded: Bool, now: Tick
     ) throws(StorageError) {
         let isFirst = !hasBegun
         if isFirst {
@@ -107,9 +106,7 @@ package struct V2Clock {
         let time = time(now)
         // Subtract 1 ms, the tick resolution, so that clients never see a TTL above the one they set.
         let offset = requestTime - time - 1_000_000
-        // A request that has waited looks like a step backward.
-        let backwardMax = isFromClient ? V2Limits.requestDelayMax : V2Limits.clockErrorMax
-        var isStep = !(-backwardMax...V2Limits.clockErrorMax).contains(offset - written.offset)
+        var isStep = !V2Limits.clockErrors.contains(offset - written.offset)
         // One follower's wrong clock must not move the dates of all existing nodes.
         if isStep, isForwarded, hasOwnTime { isStep = try tables.firstExpiring() == nil }
         guard isFirst || isStep || time - written.time >= V2Limits.timeLagMax else { return }

@@ -19,10 +19,10 @@ package enum V2Limits {
     static let bytesPerExpiryMax = 1 << 20
     /// How many nanoseconds the persisted tree time (V2Expiry.swift) may lag; a new leader adds the lag to every TTL.
     package static let timeLagMax: Int64 = 5_000_000_000
-    /// How many nanoseconds a wall clock may differ from the stored offset before it counts as stepped.
-    package static let clockErrorMax: Int64 = 1_000_000_000
-    /// How long a request is presumed to wait for its execution at most, in nanoseconds.
-    static let requestDelayMax: Int64 = 10_000_000_000
+    /// The differences between a command's time and the tree's that are no step of the clock, in nanoseconds.
+    ///
+    /// A command that has waited for its execution looks like a step backward.
+    package static let clockErrors: ClosedRange<Int64> = -10_000_000_000...1_000_000_000
     /// The latest allowed expiry, in Unix nanoseconds.
     ///
     /// It is decades below `Int64.max`, so that it cannot overflow when periods without a leader postpone expiries.

@@ -43,9 +43,7 @@ package final class V2Tree {
             try tables.create(
                 TreeState(firstIndex: V2Limits.firstIndex, time: command.time, offset: 0))
         }
-        try clock.begin(
-            tables, requestTime: command.time, isForwarded: isForwarded,
-            isFromClient: command.action != .expire, now: now)
+        try clock.begin(tables, requestTime: command.time, isForwarded: isForwarded, now: now)
         return try respond(to: command, now: now)
     }
 

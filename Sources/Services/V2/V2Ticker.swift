@@ -58,7 +58,7 @@ package final class V2Ticker {
             + (isLeading ? 0 : Self.followerDelayNanoseconds)
         // The command also corrects the offset. The margin is doubled, because `time` lags by up to one poll.
         let wallClock = context.environment.wallClockNanoseconds
-        let hasStepped = abs(wallClock - time - offset) > 2 * V2Limits.clockErrorMax
+        let hasStepped = !V2Limits.clockErrors.contains((wallClock - time - offset) / 2)
         guard time >= due || isLeading && (isNewTerm || hasStepped) else { return }
         term = context.status.term
         var command = V2Command(.expire, V2Path(.keys, names: []))
