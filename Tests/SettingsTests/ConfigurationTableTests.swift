@@ -79,7 +79,8 @@ import Testing
     private static let ownNames = [
         "martlet-anonymous-status", "martlet-failover-timeout", "martlet-failover-adaptive",
         "martlet-quorum-first", "martlet-leader-priority",
-        "martlet-status-page", "martlet-close-when-isolated", "martlet-voter-replacement-timeout",
+        "martlet-status-page", "martlet-close-when-isolated", "martlet-close-when-sick",
+        "martlet-voter-replacement-timeout",
         "martlet-never-vote", "martlet-failure-domain", "martlet-client-loops",
         "martlet-audit-log", "martlet-audit-log-backups", "martlet-audit-log-max-bytes",
         "martlet-auto-promote", "martlet-backup-bytes-per-second", "martlet-backup-dir",
