@@ -102,6 +102,19 @@ def test_a_member_whose_replica_thread_is_blocked_turns_clients_away():
         assert get(sick, "/version") == 200
 
 
+def test_a_starved_member_says_so_and_recovers():
+    with Cluster(3) as cluster:
+        sick = cluster.members[cluster.follower()]
+
+        def starve():
+            sick.pause()
+            time.sleep(0.9)
+            sick.resume()
+            return "hardly gets any CPU time" in sick.log()
+        wait_until(starve, "the member notices it")
+        wait_until(lambda: get(sick, "/readyz") == 200, "readiness")
+
+
 def test_status_shows_priorities_and_a_crowded_domain():
     with Cluster(3, start=False) as cluster:
         for member, domain, priority in zip(cluster.members, "aab", (0, 0, -1), strict=True):

@@ -166,6 +166,7 @@ final class HealthMonitor: ReplicaPart {
         if lacksLeader { return .noLeader }
         if status.hasLocalCorruption { return .corrupt }
         if isOutOfSpace { return .outOfSpace }
+        if status.isStarved { return .starved }
         if diskWait >= timeout { return .diskStalled }
         if isLagging { return .lagging }
         if status.cannotForward { return .cannotForward }

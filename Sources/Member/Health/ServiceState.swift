@@ -16,6 +16,8 @@ package enum ServiceState: String, Sendable {
     case diskStalled = "disk-stalled"
     case corrupt
     case lagging
+    /// The host keeps denying it CPU time.
+    case starved
     case noLeader = "no-leader"
     /// There is a leader, but no quorum persists its entries.
     case noCommits = "no-commits"
@@ -37,6 +39,7 @@ package enum ServiceState: String, Sendable {
         case .diskStalled: "cannot write, because a disk write has stalled"
         case .corrupt: "has a corrupt database"
         case .lagging: "has not caught up"
+        case .starved: "hardly gets any CPU time"
         case .noLeader: "follows no leader"
         case .noCommits: "waits for a quorum to persist writes"
         case .cannotForward: "cannot forward to its source"

@@ -36,6 +36,7 @@ package final class SharedStatus: Sendable {
     private let atomicStoreFailed = Atomic<Bool>(false)
     private let atomicHungLoop = Atomic<Int>(-1)
     private let atomicMayDivert = Atomic<Bool>(false)
+    private let atomicStarved = Atomic<Bool>(false)
     private let atomicReplicaBlocked = Atomic<Bool>(false)
     private let atomicOldestSave = Atomic<UInt64>(0)
     private let atomicPending = Atomic<Int>(0)
@@ -263,7 +264,12 @@ package final class SharedStatus: Sendable {
         set { atomicMayDivert.store(newValue, ordering: .relaxed) }
     }
 
-    /// Only `BlockageDetector` sets it.
+    /// Only `BlockageDetector` sets this and the next.
+    package var isStarved: Bool {
+        get { atomicStarved.load(ordering: .relaxed) }
+        set { atomicStarved.store(newValue, ordering: .relaxed) }
+    }
+
     package var isReplicaBlocked: Bool {
         get { atomicReplicaBlocked.load(ordering: .relaxed) }
         set { atomicReplicaBlocked.store(newValue, ordering: .relaxed) }

@@ -1,6 +1,6 @@
-// BlockageDetector.swift: turns clients away while the replica's thread is blocked, as by a read from a hung disk.
-// Belongs here: distinguishing a blocked thread from a busy one. Never here: liveness (Watchdog.swift).
-// The replica cannot report this itself. It also receives the beacons, so its last assessment is the only evidence.
+// BlockageDetector.swift: notices a blocked replica thread, as in a read from a hung disk, and a starved process.
+// Belongs here: distinguishing both from a busy thread. Never here: liveness (Watchdog.swift).
+// A blocked replica cannot report that. It also receives the beacons, so its last assessment is the only evidence.
 
 internal import Glibc
 internal import Member
@@ -13,9 +13,11 @@ final class BlockageDetector {
         let id = Mutex<clockid_t?>(nil)
     }
 
-    private static let intervalNanoseconds: UInt64 = 1_000_000_000
+    private static let intervalNanoseconds: UInt64 = 250_000_000
     /// Checks are counted rather than time, so that a pause of the whole process is no blockage.
-    private static let missedMax = 3
+    private static let missedMax = 12
+    /// How many late checks in a row show starvation, and how many punctual ones end it.
+    private static let streakMin = 3
 
     private let clock = Clock()
     private let loop: any EventLoop
@@ -23,6 +25,7 @@ final class BlockageDetector {
     private let changed: () -> Void
     private var lastTime = timespec()
     private var missed = 0
+    private var streak = 0
     private var nextCheck: UInt64 = 0
 
     init(_ loop: any EventLoop, status: SharedStatus, changed: @escaping () -> Void) {
@@ -35,12 +38,17 @@ final class BlockageDetector {
 
     /// Runs the check if it is due; returns when to call again, in monotonic nanoseconds.
     func turn(now: UInt64) -> UInt64 {
+        // A single node has nobody to leave its clients to, and should not wake up for nothing.
+        let isAlone = status.leadsAsSoleVoter && !status.mayDivert && !status.isStarved
         if now >= nextCheck {
+            // This thread does nothing else, so only the host can make it late.
+            let isLate = !isAlone && now - nextCheck >= 2 * Self.intervalNanoseconds
+            streak = isLate == status.isStarved ? 0 : streak + 1
+            if streak == Self.streakMin { (status.isStarved, streak) = (isLate, 0) }
             check()
             nextCheck = now + Self.intervalNanoseconds
         }
-        // A single node has nobody to leave its clients to, and should not wake up for nothing.
-        return status.leadsAsSoleVoter && !status.mayDivert ? .max : nextCheck
+        return isAlone ? .max : nextCheck
     }
 
     private func check() {
