@@ -14,7 +14,7 @@ extension Command {
             RestoreCommand.command,
         ] + BackupCommands.all + ClusterArchiveCommands.all + [
             HistoryCommand.command, DiffCommand.command, UndoCommand.command,
-        ] + ForwardCommands.all + [
+        ] + RelayCommands.all + [
             PromoteCommand.command, DemoteCommand.command, ResyncCommand.command,
             RecoverCommand.command, ImportCommand.command, ExportCommand.command,
             FormatCommand.command, DowngradeCommand.command,

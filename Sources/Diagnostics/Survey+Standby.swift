@@ -59,7 +59,7 @@ extension Survey {
                 "gap between revisions \(record.gapStart) and \(record.gapEnd)"
                     + (record.gapBackup.isEmpty ? "" : ", after the backup in \(record.gapBackup)"))
         }
-        return (parts + forwardingText).joined(separator: "; ")
+        return (parts + relayText).joined(separator: "; ")
     }
 
     var standbyJSON: JSON {
@@ -76,14 +76,14 @@ extension Survey {
                 "gap",
                 record.gapEnd > 0 ? JSON([JSON(record.gapStart), JSON(record.gapEnd)]) : .null
             ),
-            ("forwarding", forwardingJSON),
+            ("forwarding", relayJSON),
             ("gap_time", JSON(record.gapSecond.timeText)),
             ("gap_backup", record.gapBackup.isEmpty ? .null : JSON(record.gapBackup)),
         ])
     }
 
     var standbyFindings: [Finding] {
-        [standbyPromoted ?? standbyPhase, standbyFlags, forwardingFinding].compactMap { $0 }
+        [standbyPromoted ?? standbyPhase, standbyFlags, relayFinding].compactMap { $0 }
     }
 
     private var standbyPromoted: Finding? {

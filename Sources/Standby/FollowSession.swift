@@ -70,9 +70,9 @@ final class FollowSession {
         try leases.synchronize(readsAll: true, meanwhile: keepUp)
     }
 
-    /// Applies the events that have arrived during slow work, if forwarded writes wait for them.
+    /// Applies the events that have arrived during slow work, if relayed writes wait for them.
     func keepUp() throws(StandbyFailure) {
-        if store.record.forwards { try receive(within: 0) }
+        if store.record.relays { try receive(within: 0) }
     }
 
     /// Applies the events that arrive within a moment, and compares a page if one is due.

@@ -74,7 +74,7 @@ package final class SourceFollower {
         if let task = store.task {
             switch task.request.action {
             case .prepare, .check: try store.apply(session.run(task))
-            case .forward: try store.apply(session.startForwarding(task))
+            case .startRelay: try store.apply(session.startRelay(task))
             case .cutOver: try store.apply(session.cutOver(task))
             default: try store.apply(task.succeeded)
             }

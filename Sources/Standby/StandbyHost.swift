@@ -91,7 +91,7 @@ package struct StandbyOptions {
     package var quotaBytes: Int64?
     package var requestBytesMax = Int.max
     package var operationsMax = Int.max
-    /// Why the member's settings do not allow forwarding; empty if they do.
+    /// Why the member's settings do not allow relaying; empty if they do.
     package var misconfiguration = ""
     // Only the simulation lowers this.
     var backlogRevisionsMax = EventStream.backlogRevisionsMax
@@ -114,7 +114,7 @@ package struct StandbyProgress: Sendable {
     package internal(set) var failure = ""
     /// Whether the other site was promoted, and accepts writes.
     package internal(set) var isReplaced = false
-    /// A member whose forwarded writes are not known; empty for none.
+    /// A member whose relayed writes are not known; empty for none.
     package internal(set) var unreportedMember = ""
 
     package init() {}

@@ -28,7 +28,7 @@ final class StandbyStore {
     var abandonedDownloads = 0
     /// The source's work since the standby was last current, or since the last failure.
     var cost = SourceCost()
-    /// Nil unless the standby forwards writes.
+    /// Nil unless the standby relays writes.
     var attribution: Attribution?
     var holdDeadline: Tick?
     var progress = StandbyProgress() {
@@ -48,8 +48,8 @@ final class StandbyStore {
     /// The size at which a command with changes is sent; it is small, because each key may dirty another page.
     var commandBytes: Int { min(512 << 10, options.budget.limitBytes / 2048) }
 
-    /// The largest backlog that a watch supplies; forwarded writes would wait for a snapshot, so they justify more.
-    var backlogRevisionsMax: Int64 { options.backlogRevisionsMax * (record.forwards ? 25 : 1) }
+    /// The largest backlog that a watch supplies; relayed writes would wait for a snapshot, so they justify more.
+    var backlogRevisionsMax: Int64 { options.backlogRevisionsMax * (record.relays ? 25 : 1) }
 
     /// Ends waits for the source while members hold their writes.
     func checkHoldDeadline() throws(StandbyFailure) {
@@ -84,7 +84,7 @@ final class StandbyStore {
             (try StandbyRecord(storedOn: keys.connection), view.revision)
         }
         readIndex = index
-        if !record.forwards { attribution = nil }
+        if !record.relays { attribution = nil }
         guard record.epoch == epoch + ownChanges else { throw .interrupted }
     }
 

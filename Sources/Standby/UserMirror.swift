@@ -21,9 +21,9 @@ struct UserMirror {
         (self.store, self.source) = (store, source)
     }
 
-    /// Forwarding cannot pause after a slow download, because it needs a recent check.
+    /// Relaying cannot pause after a slow download, because it needs a recent check.
     func isDue(at now: Tick) -> Bool {
-        store.record.forwards
+        store.record.relays
             ? now.since(lastCheck) >= Self.intervalMilliseconds : schedule.isDue(at: now)
     }
 
@@ -36,8 +36,8 @@ struct UserMirror {
         throws(StandbyFailure)
     {
         let (start, second) = (store.host.now, store.host.second)
-        // Members forward only while the users are known to be current.
-        let (recordsCheck, isChanged) = (store.record.forwards, try hasChanged())
+        // Members relay only while the users are known to be current.
+        let (recordsCheck, isChanged) = (store.record.relays, try hasChanged())
         if isChanged ?? confirms {
             try store.apply(.users(try users(meanwhile: meanwhile), second: second))
         } else if confirms || recordsCheck && isChanged != nil {
@@ -58,7 +58,7 @@ struct UserMirror {
             none.revision = max(1, status.revision)
             return none
         }
-        let client = store.record.forwards ? try SourceClient(beside: source) : source
+        let client = store.record.relays ? try SourceClient(beside: source) : source
         return try spooling(try client.snapshot(meanwhile: meanwhile).users)
     }
 

@@ -1,5 +1,5 @@
 // SimulatedRelay.swift: one member's real `SourceRelay`, on a network that delays requests and breaks connections.
-// Belongs here: that network. Never here: clients and invariants (ForwardingClients.swift).
+// Belongs here: that network. Never here: clients and invariants (RelayClients.swift).
 
 import Calls
 import Raft

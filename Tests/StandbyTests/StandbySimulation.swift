@@ -36,8 +36,8 @@ final class StandbySimulation: StandbyHost {
     /// The keys at each revision of the history that the standby may have; the source adds to it while `isTrusted`.
     var history: [Int64: [String: ModelKey]] = [:]
     var isTrusted = true
-    /// The clients on both sides, while the standby forwards.
-    var clients: ForwardingClients?
+    /// The clients on both sides, while the standby relays.
+    var clients: RelayClients?
     var faultsUnderHold = 0
     private(set) var now = Tick(milliseconds: 10_000)
     private(set) var servedReads = 0

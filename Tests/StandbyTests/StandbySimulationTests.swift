@@ -37,10 +37,10 @@ import Testing
 
     /// Returns the run's final time, the responses that clients got, and the kills.
     @discardableResult
-    private static func runForwarding(seed: UInt64) throws -> [Int] {
+    private static func runRelay(seed: UInt64) throws -> [Int] {
         let simulation = try StandbySimulation(seed: seed)
         do {
-            try simulation.runForwarding(accident: seed % StandbySimulation.forwardingAccidentCount)
+            try simulation.runRelay(accident: seed % StandbySimulation.relayAccidentCount)
         } catch {
             throw ModelFailure("seed \(seed): \(error)")
         }
@@ -51,15 +51,15 @@ import Testing
     }
 
     @Test("standby: with forwarding, clients on both sides see one store, also through a promotion")
-    func forwarding() throws {
+    func relay() throws {
         let seeds = modelSeeds(default: 4...7)
-        let runs = try seeds.map(Self.runForwarding)
+        let runs = try seeds.map(Self.runRelay)
         let (responses, kills) = (runs.map { $0[1] }.reduce(0, +), runs.map { $0[2] }.reduce(0, +))
         Console.warn(
             "forwarding simulation: \(seeds.count) seeds, \(responses) responses, \(kills) kills")
         #expect(responses >= 100 * seeds.count && kills >= seeds.count)
         #expect(
-            try Self.runForwarding(seed: seeds.lowerBound) == runs[0], "a seed must repeat its run")
+            try Self.runRelay(seed: seeds.lowerBound) == runs[0], "a seed must repeat its run")
     }
 
     #if SIMULATION
@@ -80,9 +80,9 @@ import Testing
             for bug in StandbyBug.allCases {
                 StandbyBug.planted = bug
                 let error = #expect(throws: ModelFailure.self, "\(bug) is not found") {
-                    let first = Self.firstSeeds[bug] ?? (bug.needsForwarding ? 4 : 1)
+                    let first = Self.firstSeeds[bug] ?? (bug.needsRelay ? 4 : 1)
                     for seed in first..<first + 8 {
-                        _ = try (bug.needsForwarding ? Self.runForwarding : Self.run)(seed)
+                        _ = try (bug.needsRelay ? Self.runRelay : Self.run)(seed)
                     }
                 }
                 Console.warn("standby simulation: \(bug): \(error?.description.prefix(100) ?? "")")

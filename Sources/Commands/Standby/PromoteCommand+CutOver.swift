@@ -1,5 +1,5 @@
-// PromoteCommand+CutOver.swift: promotes a standby that forwards writes, while its clients keep working.
-// Belongs here: waiting for the evidence, and the output. Never here: the checks (Standby/Forwarding).
+// PromoteCommand+CutOver.swift: promotes a standby that relays writes, while its clients keep working.
+// Belongs here: waiting for the evidence, and the output. Never here: the checks (Standby/Relay).
 
 internal import Etcd
 internal import Glibc
@@ -17,7 +17,7 @@ extension PromoteCommand {
         var (record, waits) = (try client.run(request).record, [Int64]())
         for warning in record.task.warnings { Console.warn("Warning: \(RowText.line(warning))") }
         while true {
-            if record.forwards, request.action == .check, record.task.refusal.isEmpty {
+            if record.relays, request.action == .check, record.task.refusal.isEmpty {
                 var second = request
                 second.action = .cutOver
                 record = try client.run(second).record
@@ -25,10 +25,10 @@ extension PromoteCommand {
             if record.phase == .promoted { return report(record) }
             guard record.phase == .following else { throw record.wrongPhase }
             let (reason, seconds) = (RowText.line(record.task.refusal), record.task.retrySeconds)
-            if record.forwards, request.action == .prepare, reason.isEmpty || seconds > 0 {
+            if record.relays, request.action == .prepare, reason.isEmpty || seconds > 0 {
                 return reportDryRun(record, reason)
             }
-            guard record.forwards, !reason.isEmpty else {
+            guard record.relays, !reason.isEmpty else {
                 throw .refused(
                     "not promoted: the standby's leader or its forwarding has changed. Run it again"
                 )

@@ -85,7 +85,7 @@ enum PromoteCommand {
     ) throws(CommandError) {
         var request = try Self.request(flags)
         let waitSecondsMax = try flags.duration("wait").components.seconds
-        guard !record.forwards else {
+        guard !record.relays else {
             let quiet = request.derivesQuietPeriod ? 60 : request.quietMilliseconds / 1000
             return try cutOver(
                 client, request,

@@ -87,7 +87,7 @@ enum StatusCommand {
             }.map(\.name)
         }
         if !flags.isGiven("bundle"),
-            (survey.standby?.report.record.forwarding.directWrites.revision ?? 0) > 0
+            (survey.standby?.report.record.relay.directWrites.revision ?? 0) > 0
         {
             survey.directWrites = directWrites(endpoints, until: began + 88 * share)
         }
@@ -117,7 +117,7 @@ enum StatusCommand {
             do throws(CommandError) {
                 let response: StandbyResponse = try ClusterClient(endpoints).call(
                     .standby, StandbyRequest.empty)
-                return response.record.forwarding.directWrites
+                return response.record.relay.directWrites
             } catch {
                 return nil
             }

@@ -32,12 +32,12 @@ package struct StandbyRequest: FieldMessage, Hashable {
         package static let promote = Action(rawValue: 10)
         /// Tells a leader that cannot reach the source that `member` can.
         package static let volunteer = Action(rawValue: 11)
-        /// Turns forwarding on, after checking that the source allows it.
-        package static let forward = Action(rawValue: 12)
-        package static let stopForwarding = Action(rawValue: 13)
-        /// Like `promote` for a standby that forwards: holds all writes, checks again, and promotes.
+        /// Turns relaying on, after checking that the source allows it.
+        package static let startRelay = Action(rawValue: 12)
+        package static let stopRelay = Action(rawValue: 13)
+        /// Like `promote` for a standby that relays: holds all writes, checks again, and promotes.
         package static let cutOver = Action(rawValue: 14)
-        /// Tells the leader what a member has forwarded.
+        /// Tells the leader what a member has relayed.
         package static let report = Action(rawValue: 15)
 
         /// Whether only members send the action.
@@ -184,7 +184,7 @@ package struct StandbyRecord: FieldMessage, Hashable {
     /// The log index at which the cluster last started a timeline without a restore; 0 if it never did.
     package var timelineIndex: UInt64 = 0
     package var task = StandbyTask.empty
-    package var forwarding = ForwardingRecord.empty
+    package var relay = RelayRecord.empty
 
     package static var empty: Self { Self() }
 
@@ -216,7 +216,7 @@ package struct StandbyRecord: FieldMessage, Hashable {
         try fields.field(24, &putsMax)
         try fields.field(25, &gapSecond)
         try fields.field(26, &gapBackup)
-        try fields.field(27, &forwarding)
+        try fields.field(27, &relay)
     }
 }
 
@@ -256,9 +256,9 @@ package struct StandbyReport: FieldMessage {
     package var failure = ""
     /// Whether the other site was promoted, and accepts writes.
     package var isReplaced = false
-    /// A member whose forwarded writes the leader does not know, so that it cannot notice direct writes.
+    /// A member whose relayed writes the leader does not know, so that it cannot notice direct writes.
     package var unreportedMember = ""
-    /// Nil if the member's release cannot forward.
+    /// Nil if the member's release cannot relay.
     package var relay: RelayState?
 
     package static var empty: Self { Self() }

@@ -169,7 +169,7 @@ final class HealthMonitor: ReplicaPart {
         if status.isStarved { return .starved }
         if diskWait >= timeout { return .diskStalled }
         if isLagging { return .lagging }
-        if status.cannotForward { return .cannotForward }
+        if status.cannotRelay { return .cannotRelay }
         // Under NOSPACE a member stays ready, as in etcd.
         if status.isDiskFull { return .diskFull }
         let awaitsQuorum = !status.isOutOfSpace && !status.leadsAsSoleVoter

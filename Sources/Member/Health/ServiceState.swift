@@ -21,13 +21,13 @@ package enum ServiceState: String, Sendable {
     case noLeader = "no-leader"
     /// There is a leader, but no quorum persists its entries.
     case noCommits = "no-commits"
-    case cannotForward = "cannot-forward"
+    case cannotRelay = "cannot-forward"
     case hung
 
     package var serves: Bool { self == .healthy || self == .slowDisk || self == .diskFull }
 
     /// Whether the member counts toward the failures that its cluster survives.
-    package var isFitToVote: Bool { self == .healthy || self == .cannotForward }
+    package var isFitToVote: Bool { self == .healthy || self == .cannotRelay }
 
     /// The state as a predicate, to follow a member's name.
     package var text: String {
@@ -42,7 +42,7 @@ package enum ServiceState: String, Sendable {
         case .starved: "hardly gets any CPU time"
         case .noLeader: "follows no leader"
         case .noCommits: "waits for a quorum to persist writes"
-        case .cannotForward: "cannot forward to its source"
+        case .cannotRelay: "cannot forward to its source"
         case .hung: "has an unresponsive thread"
         }
     }

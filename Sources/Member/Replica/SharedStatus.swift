@@ -56,7 +56,7 @@ package final class SharedStatus: Sendable {
     private let atomicCapacity = Atomic<UInt64>(0)
     private let atomicPublishWaiters = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
-    private let atomicCannotForward = Atomic<Bool>(false)
+    private let atomicCannotRelay = Atomic<Bool>(false)
     private let lockedCandidacy = Mutex(Candidacy())
     private let lockedHealth = Mutex(MemberHealth())
     private let lockedTransferCause = Mutex(TransferCause.request)
@@ -252,7 +252,7 @@ package final class SharedStatus: Sendable {
     /// The replica's last assessment, with what other threads have found since: it may be hung, or asleep.
     package var health: MemberHealth {
         var health = lockedHealth.withLock { $0 }
-        if health.state.serves, cannotForward { health.state = .cannotForward }
+        if health.state.serves, cannotRelay { health.state = .cannotRelay }
         if hungLoop != nil { health.state = .hung }
         if isReplicaBlocked { health = MemberHealth(state: .hung, turnsClientsAway: true) }
         return health
@@ -368,9 +368,9 @@ package final class SharedStatus: Sendable {
     package let relayReports = RelayReports()
 
     /// Whether this member should forward requests to a standby's source, and cannot forward any.
-    package var cannotForward: Bool {
-        get { atomicCannotForward.load(ordering: .relaxed) }
-        set { atomicCannotForward.store(newValue, ordering: .relaxed) }
+    package var cannotRelay: Bool {
+        get { atomicCannotRelay.load(ordering: .relaxed) }
+        set { atomicCannotRelay.store(newValue, ordering: .relaxed) }
     }
 
     package init() {}

@@ -90,8 +90,8 @@ extension Executor {
         case .finishTask(let task): try finish(task)
         case .strayWrite(let revision): standby.strayRevision = revision
         case .directWrites(let writes):
-            if standby.forwards { standby.forwarding.directWrites = writes }
-        case .hold(let task): if standby.forwards { standby.forwarding.hold = task }
+            if standby.relays { standby.relay.directWrites = writes }
+        case .hold(let task): if standby.relays { standby.relay.hold = task }
         }
         return []
     }
@@ -100,7 +100,7 @@ extension Executor {
         standby.task = task
         standby.task.isFinished = true
         (standby.task.revision, standby.task.milliseconds) = (keys.revision, now.milliseconds)
-        if task.hasSucceeded(.forward) { standby.forwarding.isOn = true }
+        if task.hasSucceeded(.startRelay) { standby.relay.isOn = true }
         if task.hasSucceeded(.cutOver) { try promote() }
     }
 

@@ -75,13 +75,13 @@ extension Executor {
         case (.volunteer, _) where standby.unreachableTerm == batch.term.rawValue:
             standby.volunteer = request.member
         case (.report, _): relayReports?.add(request.report)
-        case (.stopForwarding, _) where standby.forwarding.isOn:
-            standby.forwarding = .empty
+        case (.stopRelay, _) where standby.relay.isOn:
+            standby.relay = .empty
             standby.refuseTask("another command has turned forwarding off")
             // A check of the evidence does not justify a promotion without the hold.
             standby.task.term = 0
-        case (.cutOver, .following) where standby.forwards && isCheckedForPromotion,
-            (.forward, .following), (.prepare, .following), (.check, .following),
+        case (.cutOver, .following) where standby.relays && isCheckedForPromotion,
+            (.startRelay, .following), (.prepare, .following), (.check, .following),
             (.resume, .following),
             (.resume, .stopped),
             (.resume, .demoted), (.replace, .following), (.replace, .stopped), (.replace, .demoted),
@@ -90,7 +90,7 @@ extension Executor {
             standby.task = .with {
                 ($0.number, $0.term, $0.request) = (number, batch.term.rawValue, request)
             }
-        case (.promote, .following) where !standby.forwards && isCheckedForPromotion: try promote()
+        case (.promote, .following) where !standby.relays && isCheckedForPromotion: try promote()
         case (.force, .following), (.force, .stopped):
             guard (1...Self.bumpMax).contains(request.bump), keys.revision + request.bump < 1 << 42
             else {
@@ -122,13 +122,13 @@ extension Executor {
         let task = standby.task
         return task.request.action == .check && task.isFinished && task.refusal.isEmpty
             && task.term == batch.term.rawValue
-            && (task.revision == keys.revision || standby.forwards)
+            && (task.revision == keys.revision || standby.relays)
             && now.since(Tick(milliseconds: task.milliseconds)) <= Self.checkAgeMillisecondsMax
     }
 
     func promote() throws(StorageError) {
         standby.enter(.promoted)
-        (standby.promotedRevision, standby.forwarding) = (keys.revision, .empty)
+        (standby.promotedRevision, standby.relay) = (keys.revision, .empty)
         #if SIMULATION
             if StandbyBug.leasesNotRestarted.isPlanted { return }
         #endif

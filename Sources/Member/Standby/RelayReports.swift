@@ -1,5 +1,5 @@
-// RelayReports.swift: passes the members' reports of forwarded writes from the replica to the standby's thread.
-// Belongs here: the queue. Never here: what a report means (Standby/Forwarding/Attribution.swift).
+// RelayReports.swift: passes the members' reports of relayed writes from the replica to the standby's thread.
+// Belongs here: the queue. Never here: what a report means (Standby/Relay/Attribution.swift).
 
 package import Etcd
 internal import Synchronization

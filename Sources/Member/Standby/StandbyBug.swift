@@ -29,7 +29,7 @@
         /// A promotion does not restart the TTLs of leases.
         case leasesNotRestarted
 
-        // The remaining bugs need forwarding.
+        // The remaining bugs need relaying.
         /// A response or a linearizable read does not wait until the source's revision is applied.
         case revisionNotAwaited
         /// A write is acknowledged although a forced promotion has lost it.
@@ -49,7 +49,7 @@
         package nonisolated(unsafe) static var planted: StandbyBug?
 
         package var isPlanted: Bool { Self.planted == self }
-        package var needsForwarding: Bool {
+        package var needsRelay: Bool {
             Self.allCases.drop { $0 != .revisionNotAwaited }.contains(self)
         }
     }

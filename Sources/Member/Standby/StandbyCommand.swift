@@ -48,7 +48,7 @@ package struct StandbyCommand: Sendable {
         case largestWrite(bytes: Int64, puts: Int64)
         case passBarrier(UInt64)
         case stop(reason: String, sourceRevision: Int64)
-        /// A successful `forward` turns forwarding on, and a successful `cutOver` promotes.
+        /// A successful `startRelay` turns relaying on, and a successful `cutOver` promotes.
         case finishTask(StandbyTask)
         case strayWrite(revision: Int64)
         case directWrites(DirectWrites)

@@ -60,7 +60,7 @@ extension StandbyRecord {
             ? "it was demoted for a switch to another cluster"
             : "it is a standby of \(source)"
                 + (phase == .stopped ? ", and has stopped following it" : "")
-                + (forwards ? ", and forwards only keys and leases: make this change there" : "")
+                + (relays ? ", and forwards only keys and leases: make this change there" : "")
         return RPCStatus(EtcdError.readOnly.code, "\(EtcdError.readOnly.rawValue): \(reason)")
     }
 

@@ -1,4 +1,4 @@
-// RelaySocket.swift: the gRPC connection on which a member of a standby forwards requests.
+// RelaySocket.swift: the gRPC connection on which a member of a standby relays requests.
 // Belongs here: connecting without blocking the relay, and socket options. Never here: when it is used (Standby).
 
 internal import Calls

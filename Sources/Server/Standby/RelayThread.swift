@@ -1,5 +1,5 @@
-// RelayThread.swift: the thread on which a member of a standby forwards its clients' requests to the source.
-// Belongs here: waiting, the socket and log lines. Never here: any decision (Standby/Forwarding).
+// RelayThread.swift: the thread on which a member of a standby relays its clients' requests to the source.
+// Belongs here: waiting, the socket and log lines. Never here: any decision (Standby/Relay).
 
 internal import CProcess
 internal import Calls
@@ -21,7 +21,7 @@ final class RelayThread: RelayHost, @unchecked Sendable {
     // @unchecked Sendable: `thread` is the owner's, and `socket` the thread's.
     private typealias Completion = @Sendable (RelayOutcome) -> Void
 
-    /// The longest time for which a member that forwards can miss a hold.
+    /// The longest time for which a member that relays can miss a hold.
     private static let activePollMilliseconds: Int32 = 10
     private static let idlePollMilliseconds: Int32 = 250
 
@@ -103,8 +103,8 @@ final class RelayThread: RelayHost, @unchecked Sendable {
                         }
                     )
                 })
-            inbox.status.cannotForward = relay.isCutOff
-            metrics.forwarded.store(relay.counts.sent, ordering: .relaxed)
+            inbox.status.cannotRelay = relay.isCutOff
+            metrics.relayed.store(relay.counts.sent, ordering: .relaxed)
             metrics.unknownOutcomes.store(relay.counts.unknown, ordering: .relaxed)
             if exchange(&state, with: relay.state) != state {
                 metrics.state.withLock { [state] in ($0.relay.isReady, $0.relay.failure) = state }

@@ -20,7 +20,7 @@ final class StandbyMetrics: Sendable {
     }
 
     let state = Mutex(State())
-    let forwarded = Atomic<UInt64>(0)
+    let relayed = Atomic<UInt64>(0)
     let unknownOutcomes = Atomic<UInt64>(0)
     private let started = MonotonicClock.now
 
@@ -69,26 +69,26 @@ final class StandbyMetrics: Sendable {
         ) { report, _ in
             report.record.strayRevision > 0 ? 1 : 0
         }
-        registerForwarding(in: &registry)
+        registerRelay(in: &registry)
     }
 
-    private func registerForwarding(in registry: inout MetricRegistry) {
+    private func registerRelay(in registry: inout MetricRegistry) {
         registry.gauge(
             "martlet_standby_forwarding",
             "0 unless a standby forwards writes; then 1, or 2 while this member cannot."
         ).bind { [weak self] in
-            self?.state.withLock { !$0.record.forwards ? 0 : $0.relay.failure.isEmpty ? 1 : 2 } ?? 0
+            self?.state.withLock { !$0.record.relays ? 0 : $0.relay.failure.isEmpty ? 1 : 2 } ?? 0
         }
         registry.gauge(
             "martlet_standby_direct_write_timestamp_seconds",
             "When a standby that forwards last noticed a write that bypassed it; 0 if it never did."
         ).bind { [weak self] in
-            self?.state.withLock { Double($0.record.forwarding.directWrites.second) } ?? 0
+            self?.state.withLock { Double($0.record.relay.directWrites.second) } ?? 0
         }
         registry.counter(
             "martlet_standby_forwarded_requests_total",
             "Requests that this member has sent to the source for its clients."
-        ).bind { [weak self] in self?.forwarded.load(ordering: .relaxed) ?? 0 }
+        ).bind { [weak self] in self?.relayed.load(ordering: .relaxed) ?? 0 }
         registry.counter(
             "martlet_standby_unknown_outcomes_total",
             "Forwarded writes that failed, although the source may have executed them."
@@ -101,7 +101,7 @@ final class StandbyMetrics: Sendable {
         return .with { report in
             report.record = state.record
             // A task's refusal may name a lease or a key, and reports need no login.
-            (report.record.task, report.record.forwarding.directWrites.keys) = (.empty, [])
+            (report.record.task, report.record.relay.directWrites.keys) = (.empty, [])
             report.relay = state.relay
             report.isReplaced = state.progress?.isReplaced == true
             guard let progress = state.progress, state.record.phase.isReadOnly else { return }

@@ -60,7 +60,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         (options.quotaBytes, options.requestBytesMax, options.operationsMax) = (
             configuration.quotaBackendBytes, configuration.requestBytesMax, configuration.maxTxnOps
         )
-        options.misconfiguration = configuration.forwardingMisconfiguration
+        options.misconfiguration = configuration.relayMisconfiguration
         self.options = options
         relay =
             configuration.standby.isOn
@@ -139,9 +139,9 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
                     ($0.record, $0.revision, $0.changeSecond) = (stored, view.revision, second)
                 }
                 if stored.phase != record?.phase { log(stored, revision: view.revision) }
-                if stored.forwards != (record?.forwards ?? false), stored.phase == .following {
+                if stored.relays != (record?.relays ?? false), stored.phase == .following {
                     logger.info(
-                        stored.forwards
+                        stored.relays
                             ? "forwarding writes to the source" : "stopped forwarding writes")
                 }
                 (record, readIndex) = (stored, index)

@@ -94,7 +94,7 @@ extension LongReads {
     /// which is good enough because etcd's followers guarantee no order.
     func leaseList(_ reader: LoopReader) throws(StorageError) -> [UInt8]? {
         guard context.status.leader != context.identity.member,
-            try !StandbyRecord(storedOn: reader.keys.connection).forwards
+            try !StandbyRecord(storedOn: reader.keys.connection).relays
         else { return nil }
         let leases = try LeaseTable(connection: reader.keys.connection).all()
         let sorted = leases.sorted { ($0.remaining, $0.id) < ($1.remaining, $1.id) }

@@ -159,7 +159,7 @@ package final class ReplicaClient {
             milliseconds: context.limits.requestTimeoutMilliseconds * 15 / 16)
         request.expires = min(expires, call.expires ?? expires)
         if let relayClient {
-            relayClient.forward(request, for: call, ticket: ticket)
+            relayClient.relay(request, for: call, ticket: ticket)
         } else {
             context.environment.submit(request)
         }

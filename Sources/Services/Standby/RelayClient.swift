@@ -1,10 +1,10 @@
-// RelayClient.swift: takes the place of the replica for the writes of one event loop, while a standby forwards them.
-// Belongs here: authorization and the response. Never here: the connection, and holding writes (Standby/Forwarding).
+// RelayClient.swift: takes the place of the replica for the writes of one event loop, while a standby relays them.
+// Belongs here: authorization and the response. Never here: the connection, and holding writes (Standby/Relay).
 //
 //   read index --> authorize --> relay --> source --> revision applied here --> response with this member's header
-//                                  \--(promoted meanwhile, or no longer forwarding)--> replica
+//                                  \--(promoted meanwhile, or no longer relaying)--> replica
 //
-// The read index keeps a member that has restarted or lost its leader from forwarding past a promotion.
+// The read index keeps a member that has restarted or lost its leader from relaying past a promotion.
 
 internal import Calls
 internal import Etcd
@@ -41,10 +41,10 @@ final class RelayClient {
         guard body.sourceCall != nil, !body.isCompaction || !context.status.isOutOfSpace else {
             return nil
         }
-        return try context.forwardsWrites() ? self : nil
+        return try context.relaysWrites() ? self : nil
     }
 
-    func forward(_ request: ReplicaRequest, for call: any ServiceCall, ticket: CallTicket) {
+    func relay(_ request: ReplicaRequest, for call: any ServiceCall, ticket: CallTicket) {
         let hasReserve = request.isLightlyLoaded || request.body.isKeepAlive && !request.isBurst
         guard pending.total < Self.pendingMax * (hasReserve || call.isCleanup ? 2 : 1) else {
             return deliver(.failure(ticket, EtcdError.tooManyRequests.status))
@@ -164,11 +164,11 @@ final class RelayClient {
 }
 
 extension ServiceContext {
-    /// Whether the published state is that of a standby that forwards writes.
-    func forwardsWrites() throws(CallFailure) -> Bool {
+    /// Whether the published state is that of a standby that relays writes.
+    func relaysWrites() throws(CallFailure) -> Bool {
         guard status.access == .readOnly, relay != nil else { return false }
         return try reading { (reader, _) throws(StorageError) in
-            try StandbyRecord(storedOn: reader.connection).forwards
+            try StandbyRecord(storedOn: reader.connection).relays
         }
     }
 }
@@ -178,7 +178,7 @@ extension ReplicaRequest.Body {
         if case .compact = self { true } else { false }
     }
 
-    /// The call that a standby forwards for this request; nil for a request that it does not forward.
+    /// The call that a standby relays for this request; nil for a request that it does not relay.
     fileprivate var sourceCall: (method: Method, message: any WireMessage)? {
         switch self {
         case .put(let request): (.put, request)

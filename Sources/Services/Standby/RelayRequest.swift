@@ -1,5 +1,5 @@
 // RelayRequest.swift: the messages between an event loop and its member's connection to a standby's source.
-// Belongs here: the values that cross threads. Never here: sending them (Standby/Forwarding/SourceRelay.swift).
+// Belongs here: the values that cross threads. Never here: sending them (Standby/Relay/SourceRelay.swift).
 
 package import Calls
 package import Etcd
@@ -21,7 +21,7 @@ package enum RelayOutcome: Sendable {
     /// The source's response without its header, which had `revision`; `epoch` is the standby's at the time.
     case response([UInt8], revision: Int64, epoch: UInt64)
     case failure(RPCStatus)
-    /// The request has had no effect, because the cluster was promoted or has stopped forwarding.
+    /// The request has had no effect, because the cluster was promoted or has stopped relaying.
     case notForwarded
     /// The request has had no effect, and must be authorized again.
     case usersChanged

@@ -3,7 +3,7 @@
 //
 // The reads share a numbered barrier, which goes through the log. The leader sees it, then asks the source for its
 // revision, and records the number once it has applied that revision. A read shares only a barrier sent after it came.
-// While the standby forwards writes, the member asks the source itself, which saves both log entries.
+// While the standby relays writes, the member asks the source itself, which saves both log entries.
 
 internal import Calls
 internal import Etcd
@@ -49,7 +49,7 @@ final class SourceBarrier {
         guard current.isEmpty, !next.isEmpty else { return }
         swap(&current, &next)
         do throws(CallFailure) {
-            try context.forwardsWrites() ? askSource() : askLeader()
+            try context.relaysWrites() ? askSource() : askLeader()
         } catch {
             finish(error.status)
         }

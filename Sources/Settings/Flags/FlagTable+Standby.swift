@@ -27,8 +27,8 @@ package struct StandbySettings: Sendable, Equatable {
 }
 
 extension Configuration {
-    /// Why forwarding would open the source to clients that it refuses itself; empty if it would not.
-    package var forwardingMisconfiguration: String {
+    /// Why relaying would open the source to clients that it refuses itself; empty if it would not.
+    package var relayMisconfiguration: String {
         guard standby.isOn else { return "it lacks --martlet-standby-of" }
         guard !standby.certFile.isEmpty, standby.endpoints.contains(where: \.scheme.isSecure) else {
             return ""

@@ -28,7 +28,7 @@ extension FollowSession {
                 "the source has a CORRUPT alarm, so the standby may have copied a corrupt member")
         }
         task.warnings = limitWarnings(status)
-        if store.record.forwards { return try checkEvidence(task) }
+        if store.record.relays { return try checkEvidence(task) }
         comparison.restart(for: task)
         if task.request.action == .prepare { return try prepare(task, isFenced: phase == .demoted) }
         guard phase == .demoted else {

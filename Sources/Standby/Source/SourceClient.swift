@@ -223,8 +223,8 @@ final class SourceClient {
             }
             unpaced += UInt64(part.blob.count)
             guard unpaced >= 8 * Self.snapshotBytesPerMillisecondMax else { continue }
-            // Forwarded writes wait for a download, or for the users in it.
-            if !store.record.forwards {
+            // Relayed writes wait for a download, or for the users in it.
+            if !store.record.relays {
                 due = due.advanced(milliseconds: unpaced / Self.snapshotBytesPerMillisecondMax)
             }
             try store.pause(milliseconds: due.since(host.now))

@@ -177,7 +177,7 @@ final class MemberObserver: Sendable {
         report.quotas = metrics.quotas.report
         report.standby = metrics.standby.report
         report.standby?.isConfigured = configuration.standby.isOn
-        report.standby?.relay?.misconfiguration = configuration.forwardingMisconfiguration
+        report.standby?.relay?.misconfiguration = configuration.relayMisconfiguration
         report.standby?.relay?.verifiesCertificates = configuration.requiresClientCertificate
         addStatus(to: &report)
         addSettings(to: &report)

@@ -1,5 +1,5 @@
-// ForwardCommands.swift: `martlet forward on` and `off`.
-// Belongs here: the members' preconditions, and the output. Never here: forwarding (Standby/Forwarding).
+// RelayCommands.swift: `martlet forward on` and `off`.
+// Belongs here: the members' preconditions, and the output. Never here: relaying (Standby/Relay).
 
 internal import Diagnostics
 internal import Etcd
@@ -8,7 +8,7 @@ internal import Machine
 internal import Offline
 internal import Server
 
-enum ForwardCommands {
+enum RelayCommands {
     /// Enough for a member to pass over one endpoint that does not respond.
     private static let connectMilliseconds: UInt64 = 7000
 
@@ -63,14 +63,14 @@ enum ForwardCommands {
             }
             verifiesCertificates = verifiesCertificates || relay.verifiesCertificates
         }
-        if verifiesCertificates, !record.forwards {
+        if verifiesCertificates, !record.relays {
             try client.confirm(
                 "Every certificate that the standby's --trusted-ca-file accepts will be able to write to the source. "
                     + "Does the source trust the same CAs, with the same restrictions?")
         }
-        record = try client.run(.with { $0.action = .forward }).record
+        record = try client.run(.with { $0.action = .startRelay }).record
         guard record.phase == .following else { throw record.wrongPhase }
-        guard record.forwards else {
+        guard record.relays else {
             throw .refused("forwarding is still off: \(RowText.line(record.task.refusal))")
         }
         try awaitMembers(client)
@@ -96,9 +96,9 @@ enum ForwardCommands {
     }
 
     private static func turnOff(_ flags: CommandFlags) throws(CommandError) {
-        let record = try StandbyClient(flags).send(.with { $0.action = .stopForwarding }).record
+        let record = try StandbyClient(flags).send(.with { $0.action = .stopRelay }).record
         guard record.phase.isReadOnly else { throw record.wrongPhase }
-        guard !record.forwarding.isOn else {
+        guard !record.relay.isOn else {
             throw .refused("the standby's leader runs an older release: upgrade it")
         }
         Console.printLine("Forwarding is off, so the standby refuses writes.")

@@ -1,4 +1,4 @@
-// RelayedResponse.swift: takes the source's response to a forwarded request apart.
+// RelayedResponse.swift: takes the source's response to a relayed request apart.
 // Belongs here: its header, and what the request has changed. Never here: attribution (Attribution.swift).
 // Source: etcd rpc.proto.
 

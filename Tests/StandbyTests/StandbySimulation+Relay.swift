@@ -1,5 +1,5 @@
-// StandbySimulation+Forwarding.swift: a migration without cutting clients off, through faults at every step.
-// Belongs here: the operator and the faults. Never here: the invariants (ForwardingClients.swift).
+// StandbySimulation+Relay.swift: a migration without cutting clients off, through faults at every step.
+// Belongs here: the operator and the faults. Never here: the invariants (RelayClients.swift).
 
 import Calls
 import Raft
@@ -9,12 +9,12 @@ import Raft
 @testable import MemberTestSupport
 
 extension StandbySimulation {
-    static let forwardingAccidentCount: UInt64 = 4
+    static let relayAccidentCount: UInt64 = 4
 
-    func runForwarding(accident: UInt64) throws {
+    func runRelay(accident: UInt64) throws {
         (writes, isTrusted, history, faults.standby) = (false, false, [:], false)
-        try run(until: "forwarding") { try command(.forward).forwards }
-        let clients = ForwardingClients(self)
+        try run(until: "forwarding") { try command(.startRelay).relays }
+        let clients = RelayClients(self)
         (self.clients, renews) = (clients, false)
         (faults, clients.network.slowPut) = ((true, true), (0, true))
         try run(milliseconds: 6000)
@@ -51,7 +51,7 @@ extension StandbySimulation {
     }
 
     /// The source executes writes that the standby never receives.
-    private func forceWithOpenWrites(_ clients: ForwardingClients) throws {
+    private func forceWithOpenWrites(_ clients: RelayClients) throws {
         clients.usesSource = false
         try run(milliseconds: 4000)
         isLinkUp = false

@@ -1,25 +1,25 @@
-// Survey+Forwarding.swift: the state of a standby that forwards writes, and the finding about it.
-// Belongs here: wording. Never here: attributing writes (Standby/Forwarding).
+// Survey+Relay.swift: the state of a standby that relays writes, and the finding about it.
+// Belongs here: wording. Never here: attributing writes (Standby/Relay).
 
 internal import Etcd
 internal import Formatting
 
 extension Survey {
-    private var forwarding: (member: MemberReport, report: StandbyReport, direct: DirectWrites)? {
-        guard let (member, report) = standby, report.record.forwards else { return nil }
-        return (member, report, directWrites ?? report.record.forwarding.directWrites)
+    private var relay: (member: MemberReport, report: StandbyReport, direct: DirectWrites)? {
+        guard let (member, report) = standby, report.record.relays else { return nil }
+        return (member, report, directWrites ?? report.record.relay.directWrites)
     }
 
     /// Whether the leader would notice a direct write now.
     private var seesDirectWrites: Bool {
-        guard let (member, report, direct) = forwarding else { return false }
+        guard let (member, report, direct) = relay else { return false }
         return member.leader == member.id && report.failure.isEmpty
             && report.unreportedMember.isEmpty && direct.observedSecond > 0
     }
 
-    /// The parts that forwarding adds to the standby's summary.
-    var forwardingText: [String] {
-        guard let (member, _, direct) = forwarding else { return [] }
+    /// The parts that relaying adds to the standby's summary.
+    var relayText: [String] {
+        guard let (member, _, direct) = relay else { return [] }
         func age(_ second: Int64) -> String {
             Units.duration(seconds: max(2, member.age(of: second).rounded()))
         }
@@ -38,8 +38,8 @@ extension Survey {
         return parts
     }
 
-    var forwardingJSON: JSON {
-        guard let direct = forwarding?.direct else { return .null }
+    var relayJSON: JSON {
+        guard let direct = relay?.direct else { return .null }
         return JSON([
             ("observed_since", JSON(seesDirectWrites ? direct.observedSecond.timeText : nil)),
             ("last_direct_write", JSON(direct.second.timeText)),
@@ -48,8 +48,8 @@ extension Survey {
         ])
     }
 
-    var forwardingFinding: Finding? {
-        guard forwarding != nil else { return nil }
+    var relayFinding: Finding? {
+        guard relay != nil else { return nil }
         let evidence = reporting.compactMap { member -> String? in
             guard let relay = member.report.standby?.relay else {
                 return "\(member.name) runs a release that cannot forward."

@@ -1,4 +1,4 @@
-// FollowSession+CutOver.swift: turns forwarding on, and promotes a standby that forwards without cutting clients off.
+// FollowSession+CutOver.swift: turns relaying on, and promotes a standby that relays without cutting clients off.
 // Belongs here: which evidence suffices, and the steps under the hold. Never here: collecting it (Attribution.swift).
 
 internal import Etcd
@@ -15,9 +15,9 @@ extension FollowSession {
     /// How long they hold writes if the source is slow.
     private static let holdMillisecondsMax: UInt64 = 2000
 
-    /// Collects evidence while forwarding is on.
+    /// Collects evidence while relaying is on.
     func attribute() throws(StandbyFailure) {
-        guard store.record.forwards else { return }
+        guard store.record.relays else { return }
         try attribution.takeReports()
         try attribution.judge(with: source)
         let unreported = attribution.unreported ?? ""
@@ -32,8 +32,8 @@ extension FollowSession {
         return attribution
     }
 
-    /// Returns the change that concludes a `forward` task.
-    func startForwarding(_ task: StandbyTask) throws(StandbyFailure) -> StandbyCommand.Change {
+    /// Returns the change that concludes a `startRelay` task.
+    func startRelay(_ task: StandbyTask) throws(StandbyFailure) -> StandbyCommand.Change {
         guard try !source.record().phase.isReadOnly else {
             return task.refused("the source is read-only: it is a standby, or was demoted")
         }
@@ -58,9 +58,9 @@ extension FollowSession {
         // The members' next reports cover the renewals and revisions up to now.
         let end = now.advanced(milliseconds: RelayLedger.reportMilliseconds * 3 / 2)
         while now < end { try step() }
-        guard store.record.forwards else { throw .interrupted }
+        guard store.record.relays else { throw .interrupted }
         var task = task
-        let others = all.filter { !attribution.hasForwardedRenewal(of: $0, readAt: time) }
+        let others = all.filter { !attribution.hasRelayedRenewal(of: $0, readAt: time) }
         if let (lease, seconds) = try leases.longestWait(
             among: others, interval: task.request.renewalSeconds)
         {
@@ -113,7 +113,7 @@ extension FollowSession {
             doubts.append((time, Self.uncertainMilliseconds, reason))
         }
         if let time = direct {
-            let keys = store.record.forwarding.directWrites.keys.joined(separator: ", ")
+            let keys = store.record.relay.directWrites.keys.joined(separator: ", ")
             // Under the hold, even a quiet period of 0 must not let a direct write pass.
             doubts.append(
                 (
@@ -157,7 +157,7 @@ extension FollowSession {
         let deadline = now.advanced(milliseconds: Self.drainMillisecondsMax)
         store.holdDeadline = now.advanced(milliseconds: Self.holdMillisecondsMax)
         defer { store.holdDeadline = nil }
-        // A member that joins later sees the hold before it forwards anything.
+        // A member that joins later sees the hold before it relays anything.
         try attribution.readMembers()
         while let name = attribution.unheld(for: task) {
             guard now < deadline else {

@@ -1,5 +1,5 @@
-// ForwardingClients.swift: clients on both sides of a standby that forwards, and the check that they see one store.
-// Belongs here: the operations and the invariants. Never here: the operator (StandbySimulation+Forwarding.swift).
+// RelayClients.swift: clients on both sides of a standby that relays, and the check that they see one store.
+// Belongs here: the operations and the invariants. Never here: the operator (StandbySimulation+Relay.swift).
 //
 // Every put creates a key of its own, so the final keys are the whole history, and a read's count identifies its state.
 
@@ -11,7 +11,7 @@ import Storage
 @testable import Services
 @testable import Standby
 
-final class ForwardingClients {
+final class RelayClients {
     /// `floor` is the newest revision that any client had seen when the call began.
     private typealias Operation = (call: FakeCall, key: String?, floor: Int64)
 

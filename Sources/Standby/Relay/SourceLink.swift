@@ -1,4 +1,4 @@
-// SourceLink.swift: one member's connection to the source for forwarded requests, with its login.
+// SourceLink.swift: one member's connection to the source for relayed requests, with its login.
 // Belongs here: when the connection may be used. Never here: clients' requests and reconnecting (SourceRelay.swift).
 
 package import Calls

@@ -1,7 +1,7 @@
 // Attribution.swift: tells which revisions and renewals on the source have not come through the standby.
 // Belongs here: the members' reports, and what they prove. Never here: how long is safe (FollowSession+CutOver.swift).
 //
-// A revision is forwarded if a member claims it, an expiry if it deletes only keys of one lease that has ended, and
+// A revision is relayed if a member claims it, an expiry if it deletes only keys of one lease that has ended, and
 // otherwise a direct write. It can be judged once every member has reported past it.
 
 internal import Etcd
@@ -34,12 +34,12 @@ final class Attribution {
     /// Since when no revision has escaped attribution.
     private(set) var start: Tick
     private(set) var lastDirectWrite: Tick?
-    /// When a forwarded write last had an unknown outcome, and on which member.
+    /// When a relayed write last had an unknown outcome, and on which member.
     private(set) var uncertain: (time: Tick, member: UInt64)?
 
     init(_ store: StandbyStore) {
         (self.store, checked, start) = (store, store.revision, store.host.now)
-        direct = store.record.forwarding.directWrites
+        direct = store.record.relay.directWrites
         direct.observedSecond = store.host.second
     }
 
@@ -67,7 +67,7 @@ final class Attribution {
     }
 
     /// Whether the last renewal or grant of a lease, whose TTL was read at `time`, came through the standby.
-    func hasForwardedRenewal(of lease: SourceLease, readAt time: Tick) -> Bool {
+    func hasRelayedRenewal(of lease: SourceLease, readAt time: Tick) -> Bool {
         // One second makes up for the rounding of `remaining`, and another for the time that the reading took.
         let age = UInt64(clamping: lease.granted - max(0, lease.remaining) + 2)
         return renewals[lease.id].map { time.since($0) <= 1000 * age } ?? false
@@ -135,7 +135,7 @@ final class Attribution {
             }
             (checked, claimed) = (end, claimed.filter { $0 > end })
         }
-        if direct != store.record.forwarding.directWrites { try store.apply(.directWrites(direct)) }
+        if direct != store.record.relay.directWrites { try store.apply(.directWrites(direct)) }
     }
 
     private func lastDirectRevision(through end: Int64, _ source: SourceClient)

@@ -1,4 +1,4 @@
-// SourceRelay.swift: sends one member's forwarded requests to the source.
+// SourceRelay.swift: sends one member's relayed requests to the source.
 // Belongs here: when a request is sent, held, repeated or failed. Never here: sockets (Server/Standby), authorization
 // and responses (Services/Standby).
 //
@@ -85,18 +85,18 @@ package final class SourceRelay {
     }
 
     /// Whether steps are needed even without new requests or responses.
-    package var isActive: Bool { record.forwards || !open.isEmpty }
+    package var isActive: Bool { record.relays || !open.isEmpty }
 
-    /// Whether this member would forward a write now, and why not, if it should.
+    /// Whether this member would relay a write now, and why not, if it should.
     package var state: (isReady: Bool, failure: String) {
-        guard record.forwards else { return (false, "") }
+        guard record.relays else { return (false, "") }
         let reason = obstacle(to: .put)
         return (reason == nil, reason ?? "")
     }
 
-    /// Whether not even a lease renewal can be forwarded, so that clients should use another member.
+    /// Whether not even a lease renewal can be relayed, so that clients should use another member.
     package var isCutOff: Bool {
-        record.forwards && obstacle(to: .leaseKeepAlive)?.isEmpty == false
+        record.relays && obstacle(to: .leaseKeepAlive)?.isEmpty == false
     }
 
     /// Does all that is possible without waiting for the source.
@@ -110,7 +110,7 @@ package final class SourceRelay {
         }
         receive()
         queue = exchange(&queue, with: []).filter { !dispatch($0) }
-        guard record.forwards else {
+        guard record.relays else {
             if open.isEmpty { (link, lag) = (nil, []) }
             return ledger.clear()
         }
@@ -164,7 +164,7 @@ package final class SourceRelay {
         guard method == .range || options.misconfiguration.isEmpty else {
             return options.misconfiguration
         }
-        let age = ForwardingRecord.usersAgeSecondsMax
+        let age = RelayRecord.usersAgeSecondsMax
         guard method == .range || abs(host.second - record.usersSecond) <= age else {
             return
                 "its copy of the source's users is over \(age) s old, or its clock differs from its leader's"
@@ -192,7 +192,7 @@ package final class SourceRelay {
     /// Returns false if the call has to stay in the queue.
     private func dispatch(_ pending: Pending) -> Bool {
         let (call, now) = (pending.call, host.now)
-        if !record.forwards {
+        if !record.relays {
             call.done(.notForwarded)
         } else if now >= call.request.deadline {
             call.done(.failure(EtcdError.timeout.status))
@@ -327,7 +327,7 @@ package final class SourceRelay {
 }
 
 extension Method {
-    /// Whether a second execution of a forwarded call is harmless.
+    /// Whether a second execution of a relayed call is harmless.
     fileprivate var isRepeatable: Bool {
         [.range, .leaseTimeToLive, .leaseLeases, .leaseKeepAlive].contains(self)
     }

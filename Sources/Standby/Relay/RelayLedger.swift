@@ -1,4 +1,4 @@
-// RelayLedger.swift: what one member has forwarded, until it is reported to the standby's leader.
+// RelayLedger.swift: what one member has relayed, until it is reported to the standby's leader.
 // Belongs here: the content and the times of reports. Never here: what they prove (Attribution.swift).
 
 internal import Etcd

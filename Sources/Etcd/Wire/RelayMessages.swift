@@ -1,9 +1,9 @@
-// ForwardingMessages.swift: the replicated state of a standby that forwards writes, and its members' reports.
-// Belongs here: fields and their encoding. Never here: what they prove (Standby/Forwarding).
+// RelayMessages.swift: the replicated state of a standby that relays writes, and its members' reports.
+// Belongs here: fields and their encoding. Never here: what they prove (Standby/Relay).
 
-/// The part of a `StandbyRecord` that forwarding needs; empty while forwarding is off.
-package struct ForwardingRecord: FieldMessage, Hashable {
-    /// The age of the standby's copy of the source's users at which members stop forwarding.
+/// The part of a `StandbyRecord` that relaying needs; empty while relaying is off.
+package struct RelayRecord: FieldMessage, Hashable {
+    /// The age of the standby's copy of the source's users at which members stop relaying.
     package static let usersAgeSecondsMax: Int64 = 60
 
     package var isOn = false
@@ -41,7 +41,7 @@ package struct DirectWrites: FieldMessage, Hashable {
     }
 }
 
-/// What one member has forwarded since its last report; a lost report shows as a gap before `after`.
+/// What one member has relayed since its last report; a lost report shows as a gap before `after`.
 package struct RelayReport: FieldMessage, Hashable {
     package var member: UInt64 = 0
     /// Of the revisions after `after` and up to `through`, this member's requests have caused exactly `revisions`.
@@ -86,13 +86,13 @@ package struct IntegerList: WireMessage, Hashable {
     }
 }
 
-/// Whether one member can forward, for `martlet forward` and `martlet status`.
+/// Whether one member can relay, for `martlet forward` and `martlet status`.
 package struct RelayState: FieldMessage {
-    /// Why its settings do not allow forwarding; empty if they do.
+    /// Why its settings do not allow relaying; empty if they do.
     package var misconfiguration = ""
-    /// Why it cannot forward now, although forwarding is on; empty if it can.
+    /// Why it cannot relay now, although relaying is on; empty if it can.
     package var failure = ""
-    /// Whether it would forward a write now.
+    /// Whether it would relay a write now.
     package var isReady = false
     /// Whether its client ports verify certificates.
     package var verifiesCertificates = false
@@ -110,12 +110,12 @@ package struct RelayState: FieldMessage {
 
 extension StandbyRecord {
     /// Whether members send their clients' writes to the source.
-    package var forwards: Bool { phase == .following && forwarding.isOn }
+    package var relays: Bool { phase == .following && relay.isOn }
 
     /// Whether a promotion may still commit, so that members must hold new writes.
     ///
     /// - Parameter term: the Raft term of this state, or of an older one; a later leader never finishes the task.
     package func holdsWrites(inTerm term: UInt64) -> Bool {
-        forwards && forwarding.hold == task.number && !task.isFinished && term <= task.term
+        relays && relay.hold == task.number && !task.isFinished && term <= task.term
     }
 }
