@@ -144,16 +144,15 @@ private func awaitEnd(
     _ logger: Logger
 ) -> StopSignals.Reason {
     var reason = signals.wait(watchdog)
-    var checks = 0
+    var nextReport = MonotonicClock.now
     while reason.isRestart, let fault = configuration.credentialFilesError() {
-        if checks % 60 == 0 {
+        if MonotonicClock.now >= nextReport {
+            nextReport = MonotonicClock.now.advanced(milliseconds: 60_000)
             logger.error(
                 "the database is repaired, but the member cannot restart until a configured file is readable",
                 metadata: ["error": "\(fault)"])
         }
-        checks += 1
-        watchdog.turn()
-        reason = signals.wait(until: MonotonicClock.nanoseconds + 1_000_000_000) ?? reason
+        reason = signals.wait(until: watchdog.turn()) ?? reason
     }
     return reason
 }
