@@ -15,7 +15,8 @@ extension Command {
         ] + BackupCommands.all + ClusterArchiveCommands.all + [
             HistoryCommand.command, DiffCommand.command, UndoCommand.command,
         ] + RelayCommands.all + [
-            PromoteCommand.command, DemoteCommand.command, ResyncCommand.command,
+            PromoteCommand.command, RollbackCommand.command, DemoteCommand.command,
+            ResyncCommand.command,
             RecoverCommand.command, ImportCommand.command, ExportCommand.command,
             FormatCommand.command, DowngradeCommand.command,
         ]

@@ -51,6 +51,9 @@ package struct Finding {
         case standbyStopped = "standby-stopped"
         case standbyFlags = "standby-flags"
         case forwarding
+        case sourceAlarm = "source-alarm"
+        case sourceQuota = "source-quota"
+        case rollback
         case formerSourceWritten = "former-source-written"
         case standbyPromoted = "standby-promoted"
         case demoted

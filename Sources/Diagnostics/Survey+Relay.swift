@@ -24,6 +24,7 @@ extension Survey {
             Units.duration(seconds: max(2, member.age(of: second).rounded()))
         }
         var parts = ["forwarding writes"]
+        parts += [sourceSizeText.map { "the source has \($0)" }].compactMap { $0 }
         if direct.revision > 0 {
             let keys = direct.keys.isEmpty ? "" : " to \(direct.keys.joined(separator: ", "))"
             parts.append(
@@ -45,7 +46,53 @@ extension Survey {
             ("last_direct_write", JSON(direct.second.timeText)),
             ("last_direct_revision", JSON(direct.revision.known)),
             ("last_direct_keys", JSON(strings: direct.keys)),
+            ("source_alarms", JSON(strings: sourceAlarms)),
+            ("source_bytes", JSON(sourceBytes.known)),
+            ("source_quota_bytes", JSON(relay?.report.sourceQuotaBytes.known)),
         ])
+    }
+
+    private var relayStates: [RelayState] { reporting.compactMap { $0.report.standby?.relay } }
+    private var sourceAlarms: [String] { Set(relayStates.flatMap(\.sourceAlarms)).sorted() }
+    private var sourceBytes: Int64 { relayStates.map(\.sourceBytes).max() ?? 0 }
+
+    private var sourceSizeText: String? {
+        guard let quota = relay?.report.sourceQuotaBytes, sourceBytes > 0 else { return nil }
+        return Units.size(sourceBytes) + (quota > 0 ? " of \(Units.size(quota))" : "")
+    }
+
+    var sourceFinding: Finding? {
+        guard let report = relay?.report else { return nil }
+        let evidence = [sourceSizeText.map { "Its database has \($0)." }].compactMap { $0 }
+        let advice =
+            "Delete keys and compact through the standby, and then run \"etcdctl defrag\" on the source's members"
+        guard sourceAlarms.isEmpty else {
+            return Finding(
+                .sourceAlarm, .critical,
+                "The source has a \(sourceAlarms.joined(separator: " and a ")) alarm, so writes through the standby fail.",
+                evidence: evidence,
+                fix: (sourceAlarms.contains(AlarmType.corrupt.name)
+                    ? "Replace the source's corrupt member" : advice)
+                    + ". Finally, run \"etcdctl alarm disarm\" with the source's endpoints.")
+        }
+        guard report.sourceQuotaBytes > 0,
+            Double(sourceBytes) >= Self.quotaShareMax * Double(report.sourceQuotaBytes)
+        else { return nil }
+        return Finding(
+            .sourceQuota, .risk, "The source is close to its quota.", evidence: evidence,
+            fix: "\(advice), or raise their --quota-backend-bytes.")
+    }
+
+    var rollbackFinding: Finding? {
+        guard let rollback = (leader?.report ?? newest)?.standby?.record.rollback, rollback.isActive
+        else { return nil }
+        return Finding(
+            .rollback, .risk,
+            "A rollback to etcd is in progress, and keeps the history after revision \(rollback.keptAfter).",
+            evidence: rollback.reason.isEmpty ? [] : [rollback.reason],
+            fix:
+                "Finish it with \"martlet rollback\", or end it with \"martlet rollback --cancel\"."
+        )
     }
 
     var relayFinding: Finding? {

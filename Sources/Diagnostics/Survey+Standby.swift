@@ -83,7 +83,10 @@ extension Survey {
     }
 
     var standbyFindings: [Finding] {
-        [standbyPromoted ?? standbyPhase, standbyFlags, relayFinding].compactMap { $0 }
+        [
+            standbyPromoted ?? standbyPhase, standbyFlags, relayFinding, sourceFinding,
+            rollbackFinding,
+        ].compactMap { $0 }
     }
 
     private var standbyPromoted: Finding? {

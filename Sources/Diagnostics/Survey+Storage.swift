@@ -9,7 +9,7 @@ extension Survey {
     private static let slowFsyncMicroseconds: Int64 = 50_000
     static let diskWaitMillisecondsMax: Int64 = 1000
     /// The same fraction of the quota at which the member logs a warning.
-    private static let quotaShareMax = 0.8
+    static let quotaShareMax = 0.8
     private static let uncompactedRevisionsMax = 100_000.0
     /// A little over a day, so that a daily snapshot counts as a backup.
     private static let snapshotSecondsMax = 26 * 3600.0

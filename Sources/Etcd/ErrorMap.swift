@@ -124,6 +124,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     /// The cluster is a standby or was demoted; `StandbyRecord.refusal` appends which.
     case readOnly = "etcdserver: the cluster is read-only"
     case standbyIncomplete = "etcdserver: this standby has not finished copying its source"
+    case rollbackInProgress = "etcdserver: users and roles cannot change during a rollback"
     case canceled = "etcdserver: request canceled"
     case deadlineExceeded = "etcdserver: context deadline exceeded"
     /// The client's deadline expired, or a proposal timed out while no leader was known (rule G8).
@@ -158,7 +159,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
             .downgradeInProgress, .noDowngradeInProgress, .notLeader, .notCapable,
             .notSupportedForLearner, .rootUserNotFound, .rootRoleNotGranted, .userExists,
             .userNotFound, .roleExists, .roleNotFound, .roleNotGranted, .permissionNotGranted,
-            .authNotEnabled, .v2AuthEnabled, .readOnly, .standbyIncomplete:
+            .authNotEnabled, .v2AuthEnabled, .readOnly, .standbyIncomplete, .rollbackInProgress:
             .failedPrecondition
         case .compacted, .futureRevision, .leaseTTLTooLarge:
             .outOfRange

@@ -7,23 +7,22 @@ internal import Settings
 internal import Storage
 
 /// A source member that is known to continue the standby's history.
-final class FollowSession {
+final class FollowSession: UrgentWork {
     /// The source had `revision` at some time after `sent`, which is after barrier `barrier` was requested.
     private typealias Probe = (sent: Tick, revision: Int64, barrier: UInt64)
 
-    private static let probeMilliseconds: UInt64 = 500
     private static let probesMax = 64
-    /// How long to wait for events before looking for barriers and tasks again.
-    private static let pollMilliseconds: UInt64 = 20
     /// How long the watch may owe events; each stall in a row doubles it, in case a large revision takes that long.
-    private static let stallMilliseconds: UInt64 = 5000
+    private static let stallMilliseconds: (relaying: UInt64, other: UInt64) = (2500, 5000)
+    /// How often in a row the recurring checks may fail before another member is tried.
+    private static let checkFailuresMax = 3
 
     let store: StandbyStore
     let source: SourceClient
     let comparison: Comparison
     let started: Tick
     let leases: LeaseMirror
-    var users: UserMirror
+    let users: UserMirror
     /// When the last change arrived, or when the session began.
     private(set) var lastChange: Tick
     private let clusterID: UInt64
@@ -31,9 +30,17 @@ final class FollowSession {
     private var members = Schedule(milliseconds: 5000, pauseFactor: 50)
     /// The probes whose revisions have not been applied yet, oldest first.
     private var probes: [Probe] = []
-    private var lastProbe: Probe?
+    private var hasProbed = false
+    private var statuses = Schedule(milliseconds: 10_000, pauseFactor: 0)
+    private var checkBackoff = Backoff()
+    /// Why the recurring checks have last failed; nil if they have succeeded since.
+    private(set) var checkFailure: StandbyFailure?
+    private lazy var quotaInMetrics = store.host.readQuota(at: source.endpoint)
     /// Since when the watch has owed events without sending a response.
     private var stalledSince: Tick?
+    #if SIMULATION
+        private var isReceiving = false
+    #endif
 
     var now: Tick { store.host.now }
 
@@ -49,30 +56,69 @@ final class FollowSession {
         (clusterID, started, lastChange) = (header.clusterID, store.host.now, store.host.now)
         (leases, users) = (LeaseMirror(store, source), UserMirror(store, source))
         try store.follow(header)
+        store.urgentWork = self
     }
 
     /// Does the work that is due, and applies the events that arrive within a moment.
+    ///
+    /// While the standby relays, a failed check is repeated later, because a reconnection would delay the clients.
     func step() throws(StandbyFailure) {
+        guard now >= checkBackoff.nextAttempt else { return try receive(within: .max) }
+        do throws(StandbyFailure) {
+            try runChecks()
+            (checkBackoff, checkFailure) = (Backoff(), nil)
+        } catch {
+            guard store.record.relays, error.isTransient,
+                checkBackoff.failureCount < Self.checkFailuresMax
+            else { throw error }
+            checkBackoff.failed(
+                at: now, cost: exchange(&store.cost, with: SourceCost()), endpointCount: 1)
+            checkFailure = error
+        }
+    }
+
+    private func runChecks() throws(StandbyFailure) {
         // Users come first, because they can reveal a restore that has changed no key.
-        if users.isDue(at: now) { try users.synchronize(confirms: false, meanwhile: keepUp) }
+        if users.isDue(at: now) { try users.synchronize(confirms: false) }
+        try source.revokeWitnessIfObsolete()
+        try leases.readUnread()
         if leases.schedule.isDue(at: now) { try leases.synchronize() }
         if store.options.settings.discoversMembers, members.isDue(at: now) {
             let start = now
             try source.discoverMembers()
             members.ran(for: now.since(start), until: now)
         }
+        if store.record.relays, statuses.isDue(at: now) { try readStatus() }
         comparison.startIfDue()
         let wasComparing = comparison.isRunning
         try advance()
         try attribute()
         guard wasComparing, !comparison.isRunning else { return }
-        try users.synchronize(confirms: true, meanwhile: keepUp)
-        try leases.synchronize(readsAll: true, meanwhile: keepUp)
+        try users.synchronize(confirms: true)
+        try leases.synchronize(readsAll: true)
     }
 
-    /// Applies the events that have arrived during slow work, if relayed writes wait for them.
-    func keepUp() throws(StandbyFailure) {
-        if store.record.relays { try receive(within: 0) }
+    private func readStatus() throws(StandbyFailure) {
+        let status: SourceStatus = try source.call(.status)
+        if status.raftIndex > store.record.sourceIndex {
+            try store.apply(.sourceIndex(status.raftIndex))
+        }
+        statuses.ran(for: 0, until: now)
+        if quota(in: status) != .pending { store.progress.sourceQuota = quota(in: status) }
+    }
+
+    /// etcd reports its quota in Status from 3.6 on.
+    func quota(in status: SourceStatus) -> SourceQuota {
+        status.quotaBytes > 0 ? .bytes(status.quotaBytes) : quotaInMetrics()
+    }
+
+    /// Applies events during all other work, if relayed writes wait for them.
+    func keepUp() throws(StandbyFailure) -> Bool {
+        #if SIMULATION
+            if StandbyBug.eventsWaitForCalls.isPlanted, !isReceiving { return false }
+        #endif
+        guard store.record.relays else { return false }
+        return try applyEvents()
     }
 
     /// Applies the events that arrive within a moment, and compares a page if one is due.
@@ -91,36 +137,51 @@ final class FollowSession {
         return header
     }
 
+    /// Applies the events that have arrived, or else waits a moment for some.
     func receive(within milliseconds: UInt64) throws(StandbyFailure) {
         try store.reload()
-        try store.checkHoldDeadline()
-        if lastProbe.map({
-            now.since($0.sent) >= Self.probeMilliseconds || $0.barrier < store.record.barrier
-        }) ?? true {
-            try probe()
-        }
+        if source.heartbeat.isRefused || !hasProbed { try probe() }
+        // While the standby relays, every wait applies events.
+        if !store.record.relays, try applyEvents() { return }
+        #if SIMULATION
+            isReceiving = true
+            defer { isReceiving = false }
+        #endif
+        try store.wait(milliseconds: milliseconds)
+    }
+
+    /// Returns whether there were any; while the standby relays, this never waits for the source.
+    private func applyEvents() throws(StandbyFailure) -> Bool {
+        try source.poll()
+        if let (probe, header) = source.heartbeat.response.take() { try note(header, for: probe) }
         let responseCount = events.responseCount
         // A snapshot may have supplied the watch's first revisions.
-        let changes = try events.next(
-            within: min(milliseconds, Self.pollMilliseconds), bytes: store.commandBytes
-        ).filter { $0.record.revision.main > store.revision }
+        let changes = try events.next(bytes: store.commandBytes).filter {
+            $0.record.revision.main > store.revision
+        }
         stalledSince =
             probes.isEmpty || !changes.isEmpty || events.responseCount > responseCount
             ? nil : stalledSince ?? now
-        guard now.since(stalledSince ?? now) < Self.stallMilliseconds << min(store.stallCount, 6)
-        else {
+        let limit =
+            store.record.relays ? Self.stallMilliseconds.relaying : Self.stallMilliseconds.other
+        guard now.since(stalledSince ?? now) < limit << min(store.stallCount, 6) else {
             store.stallCount += 1
             // grpc-proxy sends all watches to one member, even if that has no leader.
-            if store.stallCount > 1 { store.needsSnapshot = true }
+            if store.stallCount > (store.record.relays ? 2 : 1) { store.needsSnapshot = true }
             throw .failed(
                 "the watch sends nothing after revision \(store.revision), although the source has more"
             )
         }
-        guard let last = changes.last?.record.revision.main else { return }
+        guard let last = changes.last?.record.revision.main else {
+            return events.responseCount > responseCount
+        }
         (lastChange, store.stallCount) = (now, 0)
-        try leases.addLeases(of: changes)
+        try leases.note(changes)
+        // A forced promotion should find the right TTL for every key, unless clients wait for that.
+        if !store.record.relays { try leases.readUnread() }
         try store.apply(changes, timedFrom: firstTimedRevision(through: last))
         try settleProbes()
+        return true
     }
 
     /// Events get the time of their arrival only if they were written just before it.
@@ -138,25 +199,31 @@ final class FollowSession {
 
     @discardableResult
     private func probe() throws(StandbyFailure) -> ResponseHeader {
-        let (sent, barrier) = (now, store.record.barrier)
-        let header = try source.header()
-        try check(header)
-        if probes.count == Self.probesMax { probes.removeLast() }
-        probes.append((sent, header.revision, barrier))
-        (lastProbe, store.progress.sourceRevision) = (probes.last, header.revision)
-        #if SIMULATION
-            if StandbyBug.barrierPassedEarly.isPlanted { try store.apply(.passBarrier(barrier)) }
-        #endif
-        try settleProbes()
+        let (probe, header) = (Heartbeat.Probe(store), try source.header())
+        source.heartbeat.isRefused = false
+        try note(header, for: probe)
         return header
     }
 
-    private func check(_ header: ResponseHeader) throws(StandbyFailure) {
+    private func note(_ header: ResponseHeader, for probe: Heartbeat.Probe) throws(StandbyFailure) {
         guard header.clusterID == clusterID else {
             throw .failed("the endpoint now leads to another cluster")
         }
-        try store.requireRevision(in: header)
+        try store.require(probe.revision, in: header)
+        // A blocking probe and a heartbeat may overtake each other.
+        guard probe.sent >= probes.last?.sent ?? store.progress.currentAt ?? probe.sent else {
+            return
+        }
         try store.follow(header)
+        if probes.count == Self.probesMax { probes.removeLast() }
+        probes.append((probe.sent, header.revision, probe.barrier))
+        (hasProbed, store.progress.sourceRevision) = (true, header.revision)
+        #if SIMULATION
+            if StandbyBug.barrierPassedEarly.isPlanted {
+                try store.apply(.passBarrier(probe.barrier))
+            }
+        #endif
+        try settleProbes()
     }
 
     private func settleProbes() throws(StandbyFailure) {

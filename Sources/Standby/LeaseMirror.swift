@@ -13,14 +13,15 @@ final class LeaseMirror {
     private var known: [Int64: Int64] = [:]
     /// Leases that have lost no key since their TTL was read, so that their IDs were not granted again.
     private var attached: Set<Int64> = []
+    private var hasSynchronized = false
     private(set) var schedule = Schedule(milliseconds: 5000, pauseFactor: 50)
 
     init(_ store: StandbyStore, _ source: SourceClient) {
         (self.store, self.source) = (store, source)
     }
 
-    /// Stores the leases that changes refer to, so that no key arrives before its lease.
-    func addLeases(of changes: [SourceChange]) throws(StandbyFailure) {
+    /// Notes the leases that changes refer to, and whose TTLs have to be read.
+    func note(_ changes: [SourceChange]) throws(StandbyFailure) {
         if !attached.isEmpty, changes.contains(where: { !$0.record.isLive }) {
             try store.read { (keys, _) throws(StorageError) in
                 for change in changes where !change.record.isLive {
@@ -32,22 +33,28 @@ final class LeaseMirror {
             }
         }
         let ids = Set(changes.lazy.map(\.record.lease)).filter { $0 != 0 && !attached.contains($0) }
-        try apply(try source.leases(ids.sorted()))
+        store.unreadLeases.formUnion(ids)
         // Among deletions, a lease may have ended again.
         if changes.allSatisfy(\.record.isLive) { attached.formUnion(ids) }
     }
 
+    func readUnread() throws(StandbyFailure) {
+        let ids = exchange(&store.unreadLeases, with: [])
+        do throws(StandbyFailure) {
+            try apply(try source.leases(ids.sorted()))
+        } catch {
+            store.unreadLeases.formUnion(ids)
+            throw error
+        }
+    }
+
     /// Adds and removes leases to match the source's list; returns the leases whose TTLs it has read.
     ///
-    /// - Parameters:
-    ///   - readsAll: whether to read the TTLs of known leases too, whose IDs may have been granted again.
-    ///   - meanwhile: called between the steps of that.
+    /// - Parameter readsAll: whether to read the TTLs of known leases too, whose IDs may have been granted again.
     @discardableResult
-    func synchronize(readsAll: Bool = false, meanwhile: () throws(StandbyFailure) -> Void = {})
-        throws(StandbyFailure) -> [SourceLease]
-    {
+    func synchronize(readsAll: Bool = false) throws(StandbyFailure) -> [SourceLease] {
         let start = store.host.now
-        let ids = (try source.call(.leaseLeases, milliseconds: 15_000) as SourceLeaseList).ids
+        let ids = try source.leaseIDs()
         schedule.ran(for: store.host.now.since(start), until: store.host.now)
         let (stored, listed) = (try store.leases(), Set(ids))
         attached.formIntersection(listed)
@@ -56,26 +63,28 @@ final class LeaseMirror {
                 ($0.id, $0.timeToLive)
             })
         try store.apply(leases: [], removed: stored.map(\.id).filter { !listed.contains($0) })
-        let wanted = readsAll ? ids : ids.filter { known[$0] == nil }
-        var leases: [SourceLease] = []
-        for start in stride(from: 0, to: wanted.count, by: SourceClient.leasesPerPipeline) {
-            let step = try source.leases(
-                Array(wanted[start...].prefix(SourceClient.leasesPerPipeline)))
-            try apply(step)
-            leases += step
-            try meanwhile()
-        }
+        // An earlier leader may have stored a lease without reading its TTL.
+        let isInDoubt = !hasSynchronized && store.record.relays
+        let leases = try source.leases(
+            ids.filter {
+                readsAll || known[$0] == nil
+                    || isInDoubt && known[$0] == Executor.unknownLeaseSeconds
+            })
+        try apply(leases)
+        try readUnread()
+        hasSynchronized = true
         return leases
     }
 
     private func apply(_ leases: [SourceLease])
         throws(StandbyFailure)
     {
-        let changed = leases.filter { known.updateValue($0.granted, forKey: $0.id) != $0.granted }
+        let changed = leases.filter { known[$0.id] != $0.granted }
         try store.apply(
             leases: changed.map {
                 LeaseRow(id: $0.id, timeToLive: $0.granted, remaining: $0.granted)
             })
+        for lease in changed { known[lease.id] = lease.granted }
     }
 
     /// The lease whose next renewal is furthest from being overdue; nil if all are overdue or never renewed.
@@ -87,7 +96,7 @@ final class LeaseMirror {
         #if SIMULATION
             if StandbyBug.renewalsIgnored.isPlanted { return nil }
         #endif
-        let waits = leases.map { lease in
+        let waits = leases.filter { $0.granted != SourceClient.witnessSeconds }.map { lease in
             // One second makes up for the rounding of `remaining`, and another for a late renewal.
             let age = lease.granted - max(0, min(lease.remaining, 2 * lease.granted + 60))
             return (

@@ -44,11 +44,11 @@ struct SessionStart {
     private func resume(_ source: SourceClient, at header: ResponseHeader) throws(StandbyFailure)
         -> FollowSession
     {
-        try store.requireRevision(in: header)
+        try store.require(store.revision, in: header)
         let backlog = header.revision - store.revision
         let replays = backlog > (store.needsSnapshot ? 0 : store.backlogRevisionsMax)
         if !replays { store.cost.bytes += Int(backlog) * Self.revisionBytes }
-        let events = try watch(
+        let events = watch(
             source, after: replays ? header.revision : store.revision, at: header)
         try store.proveHistory(of: source, at: header, comparison)
         guard replays else {
@@ -69,7 +69,7 @@ struct SessionStart {
         let (source, second) = (try SourceClient(endpoint, for: store), store.host.second)
         let header = try source.header()
         if backup != nil { try store.checkOvertaking(by: header) }
-        let events = try watch(source, after: header.revision, at: header)
+        let events = watch(source, after: header.revision, at: header)
         let snapshot = try source.snapshot()
         if backup != nil { try store.checkAncestry(of: snapshot) }
         try store.copy(snapshot, at: header, second: second, backup: backup ?? "")
@@ -78,9 +78,9 @@ struct SessionStart {
     }
 
     private func watch(_ source: SourceClient, after revision: Int64, at header: ResponseHeader)
-        throws(StandbyFailure) -> EventStream
+        -> EventStream
     {
-        let events = try EventStream(
+        let events = EventStream(
             after: revision, of: header.clusterID, from: source, for: store)
         store.watch = events
         return events

@@ -12,8 +12,12 @@ package import Storage
 /// Follows the source during one Raft term of its member; confined to one thread, on which it blocks.
 package final class SourceFollower {
     private static let idleMilliseconds: UInt64 = 100
+    private static let relayingIdleMilliseconds: UInt64 = 20
+    private static let usersAgeSeconds: Int64 = 15
     private static let otherSiteMilliseconds: UInt64 = 5000
     private static let blockedMilliseconds: UInt64 = 600_000
+    /// The cost to the source of an attempt that may be repeated without a pause.
+    private static let cheapMilliseconds: UInt64 = 1000
     /// A session that is current after this long ends the backoff.
     private static let healthyMilliseconds: UInt64 = 5000
     /// How long the source must be unreachable before other members try it; an election there is shorter.
@@ -32,6 +36,10 @@ package final class SourceFollower {
     private var unreached: (since: Tick, count: Int)?
     /// How many endpoints have been tried since another member volunteered.
     private var finalAttempts = 0
+    /// When a connection last failed, unless another failure has followed.
+    private var disconnected: Tick? = Tick(milliseconds: 0)
+    private var userChecks = Schedule(milliseconds: 10_000, pauseFactor: 0)
+    private var rollback: Rollback?
 
     /// - Parameter term: a term in which this member leads and has applied an entry.
     package init(
@@ -51,22 +59,56 @@ package final class SourceFollower {
         do throws(StandbyFailure) {
             try store.reload()
             if session == nil { try seekSuccessor() }
+            if isOn, store.record.rollback.isActive { return try advanceRollback() }
+            rollback = nil
             try isOn ? advance() : refuseTask("this cluster's leader lacks --martlet-standby-of")
         } catch {
             session = nil
-            handle(error)
+            handle(store.cause(of: error))
         }
-        return session == nil ? Self.idleMilliseconds : 0
+        return session != nil
+            ? 0 : store.record.relays ? Self.relayingIdleMilliseconds : Self.idleMilliseconds
+    }
+
+    private func advanceRollback() throws(StandbyFailure) -> UInt64 {
+        if rollback?.number != store.record.rollback.number { rollback = Rollback(store) }
+        (backoff, store.cost, disconnected) = (Backoff(), SourceCost(), Tick(milliseconds: 0))
+        try rollback?.step()
+        return 0
     }
 
     private func advance() throws(StandbyFailure) {
         if let session { return try advance(session) }
-        guard store.task != nil || hasVolunteer || now >= backoff.nextAttempt else { return }
+        let contact = store.record.relays ? store.status.relay.condition.contact : nil
+        // The relay has already found a member that responds, so neither a search nor a pause is needed.
+        if let contact, let disconnected, contact.sent > disconnected {
+            endpoints.move(to: contact.endpoint)
+            backoff.nextAttempt = now
+        }
+        guard store.task != nil || hasVolunteer || now >= backoff.nextAttempt else {
+            if let contact, disconnected == nil { try checkUsers(at: contact.endpoint) }
+            return
+        }
         switch store.record.phase {
         case .copying, .following, .demoted: try connect()
         case .stopped where store.task != nil: try connect()
         case .none, .promoted: try checkOtherSite()
         default: break
+        }
+    }
+
+    /// Keeps the users current while the standby cannot follow, because lease renewals go on.
+    private func checkUsers(at endpoint: EndpointURL) throws(StandbyFailure) {
+        guard userChecks.isDue(at: now),
+            store.host.second - store.record.usersSecond > Self.usersAgeSeconds
+        else { return }
+        userChecks.ran(for: 0, until: now)
+        do throws(StandbyFailure) {
+            try UserMirror(store, try SourceClient(endpoint, for: store)).synchronize(
+                confirms: false)
+        } catch {
+            // The failure that keeps the standby from following decides its pause.
+            guard error.isTransient else { throw error }
         }
     }
 
@@ -86,8 +128,11 @@ package final class SourceFollower {
             now.since(current) < 1000
         else { return }
         store.cost = SourceCost()
-        if !store.progress.failure.isEmpty { store.progress.failure = "" }
-        if now.since(session.started) >= Self.healthyMilliseconds { backoff = Backoff() }
+        let failure = session.checkFailure.map { "\(session.source.endpoint): \($0)" } ?? ""
+        if store.progress.failure != failure { store.progress.failure = failure }
+        if now.since(session.started) >= Self.healthyMilliseconds {
+            (backoff, store.silenceCount) = (Backoff(), 0)
+        }
     }
 
     private func connect() throws(StandbyFailure) {
@@ -169,7 +214,9 @@ package final class SourceFollower {
         if hasStrayWrite, theirs.phase == .following, theirs.sourceClusterID == clusterID {
             try store.apply(.strayWrite(revision: 0))
         }
-        if let header, header.clusterID != clusterID, store.record.phase == .promoted,
+        // Another cluster at that address is no former source, but probably the etcd of a rollback.
+        if let header, header.clusterID == store.record.sourceClusterID,
+            store.record.phase == .promoted,
             !hasStrayWrite
         {
             let start = checkedRevision > 0 ? checkedRevision : store.record.promotedRevision
@@ -191,19 +238,24 @@ package final class SourceFollower {
         }
         var reason = "\(endpoints.current): \(failure)"
         // With TLS 1.3, a server that wants a client certificate may just close the connection.
-        if case .failed = failure, store.record.sourceClusterID == 0, unreached != nil,
+        if case .disconnected = failure, store.record.sourceClusterID == 0, unreached != nil,
             endpoints.current.scheme.isSecure,
             store.options.settings.certFile.isEmpty
         {
             reason += " (if the source requires a client certificate, set --martlet-standby-cert)"
         }
+        let contact = store.status.relay.condition.contact
+        // A contact with the member that has just failed may be out of date; one with another member is tried once.
+        let isElsewhere = contact?.endpoint != endpoints.current && unreached == nil
+        let mayHurry = failure.isOutage && store.cost.milliseconds < Self.cheapMilliseconds
+        disconnected = mayHurry ? (isElsewhere ? Tick(milliseconds: 0) : now) : nil
         endpoints.advance()
         // A demoted site expects to be refused until the other one is promoted, and has to follow soon after.
         let isDemoted = store.record.phase == .demoted
         if isDemoted, case .failed = failure { store.cost.logins = 0 }
         backoff.failed(
             at: now, cost: store.cost, endpointCount: endpoints.count,
-            pauseMax: isDemoted ? 1000 : 5000)
+            pauseMax: isDemoted || store.record.relays ? 1000 : 5000)
         store.cost = SourceCost()
         if case .blocked = failure {
             backoff.nextAttempt = max(

@@ -13,8 +13,10 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
     case interrupted
     /// The source rejected a call.
     case refused(RPCStatus)
-    /// A response exceeds `MemoryBudget.sourceMessageBytes`, which ends its connection.
+    /// A response exceeds `MemoryBudget.sourceMessageBytes`.
     case tooLarge
+    /// The connection has failed, or its member does not respond.
+    case disconnected(String)
     /// Another attempt may succeed.
     case failed(String)
     /// A revision exceeds a limit of the standby, so another attempt would only load the source.
@@ -23,6 +25,23 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
     case diverged(String)
     /// The source has compacted the standby's revision.
     case overtaken
+
+    /// Whether the same step may succeed later.
+    var isTransient: Bool {
+        switch self {
+        case .refused, .tooLarge, .disconnected, .failed: true
+        case .interrupted, .blocked, .diverged, .overtaken: false
+        }
+    }
+
+    /// Whether the member could not be used at all, so that any that responds will do.
+    var isOutage: Bool {
+        switch self {
+        case .disconnected: true
+        case .refused(let status): status.code == .unavailable
+        default: false
+        }
+    }
 
     package var description: String {
         switch self {
@@ -34,22 +53,11 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
                     : "")
         case .tooLarge: "a response exceeds an eighth of the memory limit"
         case .overtaken: "the source has compacted the standby's last revision"
-        case .failed(let reason), .blocked(let reason), .diverged(let reason): reason
+        case .disconnected(let reason), .failed(let reason), .blocked(let reason),
+            .diverged(let reason):
+            reason
         }
     }
-}
-
-/// A blocking connection to one member of the source, with one call at a time.
-package protocol SourceConnection: AnyObject {
-    /// Starts a call; a watch stays open for sending, and requires the member to have a leader.
-    func begin(_ method: Method, _ request: [UInt8], token: String) throws(StandbyFailure)
-    /// Waits until `next` would not block; returns false after the timeout.
-    func wait(milliseconds: UInt64) throws(StandbyFailure) -> Bool
-    /// Returns the next response, or nil at the end of the call.
-    func next() throws(StandbyFailure) -> [UInt8]?
-    /// Makes unary calls concurrently, and returns their responses in order.
-    func pipeline(_ method: Method, _ requests: [[UInt8]], token: String) throws(StandbyFailure)
-        -> [[UInt8]]
 }
 
 /// The clocks, the connections and the replica of one member.
@@ -58,12 +66,14 @@ package protocol StandbyHost: AnyObject {
     /// The wall clock, in seconds since 1970.
     var second: Int64 { get }
     var isStopping: Bool { get }
-    func pause(milliseconds: UInt64)
+    /// Blocks until a connection has news since the last wait, or for `milliseconds`.
+    func wait(milliseconds: UInt64)
+    /// Starts to connect; the connection reports a failure like any later one.
+    ///
     /// - Parameter windowBytes: how much the source may send ahead of the standby's reads.
-    func connect(to endpoint: EndpointURL, windowBytes: Int32) throws(StandbyFailure)
-        -> any SourceConnection
-    /// The quota in the metrics of a member of the source; nil if they cannot be read.
-    func quotaBytes(at endpoint: EndpointURL) -> Int64?
+    func connect(to endpoint: EndpointURL, windowBytes: Int32) -> any SourceConnection
+    /// Starts to read the quota in the metrics of a member of the source; the function returns the result so far.
+    func readQuota(at endpoint: EndpointURL) -> () -> SourceQuota
     /// Asks for a backup of the present state, which has `revision`; called repeatedly until there is one.
     func backUp(revision: Int64) -> BackupState
     /// Passes a request to the replica, without waiting for the outcome.
@@ -72,6 +82,11 @@ package protocol StandbyHost: AnyObject {
     func execute(_ command: StandbyCommand) throws(StandbyFailure) -> RequestOutcome
     /// Called whenever the progress changes.
     func publish(_ progress: StandbyProgress)
+}
+
+package enum SourceQuota: Equatable, Sendable {
+    case pending, unknown
+    case bytes(Int64)
 }
 
 /// Whether a standby's state is in a backup, which stays once the standby has left its timeline.
@@ -91,8 +106,8 @@ package struct StandbyOptions {
     package var quotaBytes: Int64?
     package var requestBytesMax = Int.max
     package var operationsMax = Int.max
-    /// Why the member's settings do not allow relaying; empty if they do.
-    package var misconfiguration = ""
+    /// Why the member's settings do not allow relaying.
+    package var misconfiguration: String?
     // Only the simulation lowers this.
     var backlogRevisionsMax = EventStream.backlogRevisionsMax
 
@@ -116,6 +131,7 @@ package struct StandbyProgress: Sendable {
     package internal(set) var isReplaced = false
     /// A member whose relayed writes are not known; empty for none.
     package internal(set) var unreportedMember = ""
+    package internal(set) var sourceQuota = SourceQuota.unknown
 
     package init() {}
 }
@@ -123,20 +139,6 @@ package struct StandbyProgress: Sendable {
 extension MemoryBudget {
     /// The limit on a response of the source, and on one revision.
     package var sourceMessageBytes: Int { min(limitBytes / 8, 1 << 30) }
-}
-
-extension RPCStatus {
-    /// The error that this status stands for.
-    ///
-    /// Only the text identifies it, because the codes differ between releases of etcd. A reason follows `readOnly`.
-    private var etcdError: EtcdError? {
-        message.hasPrefix("\(EtcdError.readOnly.rawValue): ")
-            ? .readOnly : EtcdError(rawValue: message)
-    }
-
-    func isAny(of errors: EtcdError...) -> Bool {
-        etcdError.map { errors.contains($0) } ?? false
-    }
 }
 
 /// Runs an operation on a downloaded snapshot.

@@ -8,6 +8,12 @@ internal import Raft
 internal import Settings
 internal import Storage
 
+/// Work that must go on during any call, download or pause of the leader.
+protocol UrgentWork: AnyObject {
+    /// Returns whether there was something to do.
+    func keepUp() throws(StandbyFailure) -> Bool
+}
+
 /// Each command is committed and published before the next is sent, so reads see all earlier commands.
 final class StandbyStore {
     let host: any StandbyHost
@@ -23,7 +29,14 @@ final class StandbyStore {
     weak var watch: EventStream?
     /// Whether a watch has failed to deliver the next revision, so that a snapshot has to.
     var needsSnapshot = false
-    /// How many watches in a row have stalled, and how many downloads in a row were abandoned.
+    /// Runs whenever other work waits.
+    weak var urgentWork: (any UrgentWork)?
+    private var isDoingUrgentWork = false
+    private var urgentFailure: StandbyFailure?
+    /// The leases that have got keys, and whose TTLs have not been read since.
+    var unreadLeases: Set<Int64> = []
+    /// How many watches in a row have stalled, how many connections fallen silent, and how many downloads abandoned.
+    var silenceCount = 0
     var stallCount = 0
     var abandonedDownloads = 0
     /// The source's work since the standby was last current, or since the last failure.
@@ -36,6 +49,8 @@ final class StandbyStore {
     }
 
     private static let leasesPerCommand = 1000
+    /// How long to wait for the source before looking for barriers and tasks again.
+    private static let pollMilliseconds: UInt64 = 20
 
     init(
         _ options: StandbyOptions, _ pages: PageStore, status: SharedStatus, term: Term,
@@ -88,14 +103,36 @@ final class StandbyStore {
         guard record.epoch == epoch + ownChanges else { throw .interrupted }
     }
 
-    /// Lets long work read the watch, and notice an interruption.
-    func pause(milliseconds: UInt64) throws(StandbyFailure) {
-        if milliseconds > 0 { host.pause(milliseconds: milliseconds) }
+    /// Does the urgent work, or else waits a moment for the source; every wait of the leader is made of these.
+    ///
+    /// - Throws: `interrupted` if the urgent work has failed, so that no caller takes that for its own failure.
+    func wait(milliseconds: UInt64 = .max) throws(StandbyFailure) {
         watch?.drain()
         try reload()
+        try checkHoldDeadline()
+        if let urgentWork, !exchange(&isDoingUrgentWork, with: true) {
+            defer { isDoingUrgentWork = false }
+            do throws(StandbyFailure) {
+                if try urgentWork.keepUp() { return }
+            } catch {
+                urgentFailure = error
+                throw .interrupted
+            }
+        }
+        if milliseconds > 0 { host.wait(milliseconds: min(milliseconds, Self.pollMilliseconds)) }
     }
 
-    func requireRevision(in header: ResponseHeader) throws(StandbyFailure) {
+    /// The failure of the urgent work, if that has caused `failure`.
+    func cause(of failure: StandbyFailure) -> StandbyFailure { urgentFailure.take() ?? failure }
+
+    /// Lets long work keep its pace, and notice an interruption.
+    func pause(milliseconds: UInt64) throws(StandbyFailure) {
+        let end = host.now.advanced(milliseconds: milliseconds)
+        repeat { try wait(milliseconds: end.since(host.now)) } while host.now < end
+    }
+
+    /// - Parameter revision: the standby's revision before the source was asked.
+    func require(_ revision: Int64, in header: ResponseHeader) throws(StandbyFailure) {
         guard header.revision < revision else { return }
         throw .diverged(
             "the source is at revision \(header.revision), below the standby's \(revision): it was restored or emptied"
@@ -155,10 +192,16 @@ final class StandbyStore {
 
     private func changesPhase(_ change: StandbyCommand.Change) -> Bool {
         switch change {
-        case .beginCopy, .endCopy, .stop: true
+        case .beginCopy, .endCopy, .stop, .switchBack: true
         case .follow: record.phase != .following
         case .finishTask(let task): task.hasSucceeded(.cutOver)
         default: false
+        }
+    }
+
+    func members() throws(StandbyFailure) -> [MemberRow] {
+        try read { (keys, _) throws(StorageError) in
+            try MemberTable(connection: keys.connection).all()
         }
     }
 

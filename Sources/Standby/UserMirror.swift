@@ -9,7 +9,7 @@ internal import Offline
 internal import Storage
 
 /// The users of one session.
-struct UserMirror {
+final class UserMirror {
     private static let intervalMilliseconds: UInt64 = 10_000
 
     private let store: StandbyStore
@@ -29,17 +29,13 @@ struct UserMirror {
 
     /// Copies the users if they have changed.
     ///
-    /// - Parameters:
-    ///   - confirms: whether to rule out an undetectable change too, and to record that they are current.
-    ///   - meanwhile: called often during a download.
-    mutating func synchronize(confirms: Bool, meanwhile: () throws(StandbyFailure) -> Void = {})
-        throws(StandbyFailure)
-    {
+    /// - Parameter confirms: whether to rule out an undetectable change too, and to record that they are current.
+    func synchronize(confirms: Bool) throws(StandbyFailure) {
         let (start, second) = (store.host.now, store.host.second)
         // Members relay only while the users are known to be current.
         let (recordsCheck, isChanged) = (store.record.relays, try hasChanged())
         if isChanged ?? confirms {
-            try store.apply(.users(try users(meanwhile: meanwhile), second: second))
+            try store.apply(.users(try users(), second: second))
         } else if confirms || recordsCheck && isChanged != nil {
             try store.apply(.users(nil, second: second))
         }
@@ -48,9 +44,7 @@ struct UserMirror {
     }
 
     /// Downloads the source's users and roles, unless it has none.
-    private func users(meanwhile: () throws(StandbyFailure) -> Void) throws(StandbyFailure)
-        -> EtcdAuth
-    {
+    func users() throws(StandbyFailure) -> EtcdAuth {
         if let status = try source.authStatus(), !status.isEnabled, try names(.userList).isEmpty,
             try names(.roleList).isEmpty
         {
@@ -58,11 +52,10 @@ struct UserMirror {
             none.revision = max(1, status.revision)
             return none
         }
-        let client = store.record.relays ? try SourceClient(beside: source) : source
-        return try spooling(try client.snapshot(meanwhile: meanwhile).users)
+        return try spooling(try source.snapshot().users)
     }
 
-    private func ownUsers() throws(StandbyFailure) -> AuthState {
+    func ownUsers() throws(StandbyFailure) -> AuthState {
         try store.read { (keys, _) throws(StorageError) in try AuthState.read(on: keys.connection) }
     }
 

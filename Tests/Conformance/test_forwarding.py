@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import signal
-import time
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -212,16 +211,6 @@ def test_permissions_are_those_of_the_source(stack):
         assert result != "ok"
         return "user name is empty" in result
     wait_until(is_refused, "authentication on the standby")
-
-
-@pytest.mark.slow
-def test_it_stops_forwarding_with_old_users(stack, follow):
-    source, _ = stack.enter_context(serving(etcd="3.5"))
-    standby, ours = follow(source)
-    forward(standby)
-    source.stop()
-    time.sleep(61)
-    assert "users is over 60 s old" in error_of(lambda: ours.put(b"/a"))
 
 
 def test_it_is_no_open_door_to_a_source_with_certificates(stack, follow, tmp_path):

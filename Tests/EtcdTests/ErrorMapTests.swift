@@ -70,6 +70,7 @@ struct ErrorMapTests {
         (.permissionNotGranted, 9, "etcdserver: permission is not granted to the role"),
         (.authNotEnabled, 9, "etcdserver: authentication is not enabled"),
         (.readOnly, 9, "etcdserver: the cluster is read-only"),
+        (.rollbackInProgress, 9, "etcdserver: users and roles cannot change during a rollback"),
         (.standbyIncomplete, 9, "etcdserver: this standby has not finished copying its source"),
         (
             .v2AuthEnabled, 9,

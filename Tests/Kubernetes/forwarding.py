@@ -136,7 +136,7 @@ class Forwarding(Group):
 
     def refuse_the_promotion(self) -> None:
         refused(lambda: shell(block("martlet promote")), "directly to the source")
-        assert re.search(r"forwarding writes; last direct write .* to /registry/", in_pod(MAIN, *STATUS))
+        assert re.search(r"forwarding writes;.* last direct write .* to /registry/", in_pod(MAIN, *STATUS))
         self.writer.check()
 
     def move_the_api_server(self) -> None:

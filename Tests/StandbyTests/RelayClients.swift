@@ -7,6 +7,7 @@ import Calls
 import Storage
 
 @testable import Etcd
+@testable import Member
 @testable import MemberTestSupport
 @testable import Services
 @testable import Standby
@@ -15,9 +16,14 @@ final class RelayClients {
     /// `floor` is the newest revision that any client had seen when the call began.
     private typealias Operation = (call: FakeCall, key: String?, floor: Int64)
 
-    let network: RelayNetwork
     /// Whether clients use the source too.
     var usesSource = true
+    var isIdle = false
+    /// How many calls have failed, and the longest time without an acknowledged put, since `resetMeasures`.
+    private(set) var failureCount = 0
+    private(set) var outageMilliseconds: UInt64 = 0
+    private var lastPut = Tick(milliseconds: 0)
+    private var relays: [Int: SimulatedRelay] = [:]
     private unowned let simulation: StandbySimulation
     private var open: [Operation] = []
     private var floor: Int64 = 0
@@ -27,12 +33,14 @@ final class RelayClients {
     private var watched: [(key: String, revision: Int64)] = []
 
     init(_ simulation: StandbySimulation) {
-        (self.simulation, network) = (simulation, RelayNetwork(simulation))
+        self.simulation = simulation
     }
 
     deinit { closeWatch() }
 
     var responseCount: Int { written.count + counts.count }
+
+    func resetMeasures() { (failureCount, outageMilliseconds, lastPut) = (0, 0, simulation.now) }
 
     private var anyMember: RouterRig {
         let site = usesSource && simulation.random(2) == 0 ? simulation.source : simulation.standby
@@ -41,8 +49,11 @@ final class RelayClients {
 
     func tick() throws {
         let milliseconds = simulation.now.milliseconds
+        for member in 0..<3 where relays[member]?.rig !== simulation.standby.routers[member] {
+            relays[member] = SimulatedRelay(of: member, simulation)
+        }
         // A promotion is short, so it gets more writes.
-        if try milliseconds % 100 == 0 || simulation.isHolding() {
+        if !isIdle, try milliseconds % 100 == 0 || simulation.isHolding() {
             let key = "w\(milliseconds)"
             open.append(
                 (
@@ -59,14 +70,21 @@ final class RelayClients {
             anyMember.call(.leaseKeepAlive, renewal.encoded()).work = .none
             moveWatch()
         }
-        network.tick()
+        for member in 0..<3 { relays[member]?.step() }
+        simulation.network.deliver()
+        simulation.source.settle()
+        simulation.standby.settle()
+        outageMilliseconds = max(outageMilliseconds, simulation.now.since(lastPut))
         try takeResponses()
         try takeEvents()
     }
 
     private func takeResponses() throws {
         for (call, key, earlier) in open where !call.isOpen {
-            guard let message = call.messages.first else { continue }
+            guard let message = call.messages.first else {
+                failureCount += 1
+                continue
+            }
             let revision = try ReceivedHeaderResponse(decoding: message).header.revision
             try simulation.require(
                 key == nil ? revision >= earlier : revision > earlier,
@@ -74,6 +92,7 @@ final class RelayClients {
             floor = max(floor, revision)
             if let key {
                 written.append((key, revision))
+                lastPut = simulation.now
             } else {
                 counts.append((revision, try ReceivedRangeResponse(decoding: message).count))
             }
@@ -109,7 +128,10 @@ final class RelayClients {
         watch?.takenCount = call.messages.count
     }
 
-    /// Compares all responses with the keys of the promoted standby.
+    /// The revision that a compaction must not pass, or the watch would miss events.
+    var watchedRevision: Int64 { watched.last?.revision ?? 0 }
+
+    /// Compares all responses with the keys of the standby.
     ///
     /// - Parameter isForced: whether the promotion may have lost what clients have seen on the source.
     func verify(isForced: Bool) throws {
@@ -130,8 +152,12 @@ final class RelayClients {
             history.starts(with: watched, by: ==)
                 && (isForced || watched.count > history.count - 30),
             "the watch has got \(watched.count) of \(history.count) events, or others")
+        let revision =
+            try simulation.standby.record().relays
+            ? simulation.standby.newest.status.revision : .max
         guard !isForced else { return }
-        for (key, value) in try simulation.source.newest.content().keys where key.hasPrefix("w") {
+        for (key, value) in try simulation.source.newest.content().keys
+        where key.hasPrefix("w") && value.modified <= revision {
             try simulation.require(keys[key] == value, "\(key) was written to the source only")
         }
     }

@@ -11,7 +11,6 @@ import TestSupport
 @testable import Member
 @testable import MemberTestSupport
 @testable import Services
-@testable import Standby
 
 /// The milliseconds that a site has run.
 private final class SiteClock: Sendable {
@@ -43,7 +42,9 @@ final class SimulatedSite {
     deinit { routers.forEach(close) }
 
     private func router(of member: Int) -> RouterRig {
-        let rig = RouterRig(beside: world[member])
+        var limits = RouterLimits()
+        limits.version = Product.etcdVersion
+        let rig = RouterRig(beside: world[member], limits: limits)
         rig.loop.pass(milliseconds: world.now)
         return rig
     }
@@ -85,6 +86,13 @@ final class SimulatedSite {
         settle()
     }
 
+    /// Runs until the clock shows a multiple of `milliseconds`.
+    func align(to milliseconds: UInt64) {
+        let rest = milliseconds - routers[0].loop.now.milliseconds % milliseconds
+        world.run(milliseconds: rest)
+        for rig in routers { rig.loop.pass(milliseconds: rest) }
+    }
+
     func settle() {
         while routers.map({ $0.step() }).contains(true) { world.settle() }
     }
@@ -107,86 +115,5 @@ final class SimulatedSite {
         guard partition == nil else { return }
         partition = (member, world.now + milliseconds)
         world.isolate(member)
-    }
-}
-
-/// A connection to one start of a source member; waiting on it advances the whole simulation.
-final class SimulatedConnection: SourceConnection {
-    private unowned let simulation: StandbySimulation
-    private let rig: RouterRig
-    /// The member of the standby that has connected.
-    private let member: Int
-    private var call = FakeCall()
-    private var takenCount = 0
-    /// When the next message of a watch arrives.
-    private var arrival = Tick(milliseconds: 0)
-    private var isWatch = false
-    private var messageBytesMax = Int.max
-
-    init(_ simulation: StandbySimulation, from member: Int, to rig: RouterRig) {
-        (self.simulation, self.member, self.rig) = (simulation, member, rig)
-    }
-
-    deinit {
-        call.isOpen = false
-        rig.router.cancel(call.work)
-        call.work = .none
-    }
-
-    private func checkOpen() throws(StandbyFailure) {
-        guard !simulation.isStopping else { throw .interrupted }
-        guard simulation.isLinkUp, simulation.cutOffMember != member,
-            simulation.source.routers.contains(where: { $0 === rig })
-        else {
-            throw .failed("the connection broke")
-        }
-    }
-
-    func begin(_ method: Method, _ request: [UInt8], token: String) throws(StandbyFailure) {
-        simulation.passStep()
-        try checkOpen()
-        (call, takenCount, isWatch) = (rig.call(method, request), 0, method == .watch)
-        if isWatch, simulation.random(3) == 0 { messageBytesMax = 100 }
-        simulation.source.settle()
-        simulation.calls.append(method)
-    }
-
-    func wait(milliseconds: UInt64) throws(StandbyFailure) -> Bool {
-        let deadline = simulation.now.advanced(milliseconds: milliseconds)
-        while true {
-            try checkOpen()
-            if call.messages.dropFirst(takenCount).first?.count ?? 0 > messageBytesMax {
-                throw .tooLarge
-            }
-            if simulation.now >= arrival, takenCount < call.messages.count || !call.isOpen {
-                return true
-            }
-            guard simulation.now < deadline else { return false }
-            simulation.tick()
-        }
-    }
-
-    func next() throws(StandbyFailure) -> [UInt8]? {
-        guard takenCount < call.messages.count else {
-            if let status = call.status, status.code != .ok { throw .refused(status) }
-            return nil
-        }
-        if isWatch, simulation.random(4) == 0 {
-            arrival = simulation.now.advanced(milliseconds: 100)
-        }
-        takenCount += 1
-        return call.messages[takenCount - 1]
-    }
-
-    func pipeline(_ method: Method, _ requests: [[UInt8]], token: String) throws(StandbyFailure)
-        -> [[UInt8]]
-    {
-        try requests.map { (request) throws(StandbyFailure) in
-            try begin(method, request, token: token)
-            guard try wait(milliseconds: 5000), let message = try next() else {
-                throw .failed("no response")
-            }
-            return message
-        }
     }
 }

@@ -58,6 +58,7 @@ extension StandbySimulation {
         let request = StandbyRequest.with {
             ($0.action, $0.quietMilliseconds, $0.renewalSeconds, $0.bump) = (action, 6000, 1, 1000)
             $0.derivesQuietPeriod = clients == nil
+            $0.limitMilliseconds = action == .startRollback ? 3_600_000 : 10_000
             if clients != nil { $0.quietMilliseconds = 3000 }
         }
         for _ in 0..<100 {
@@ -66,7 +67,7 @@ extension StandbySimulation {
             guard let response = try call.messages.first.map(StandbyResponse.init(decoding:)) else {
                 continue
             }
-            guard response.isAccepted, ![.force, .promote].contains(action) else {
+            guard response.isAccepted, ![.force, .promote, .startRollback].contains(action) else {
                 return response.record
             }
             try run(until: "result of a task") {

@@ -16,7 +16,7 @@ extension StandbySimulation {
         try run(until: "forwarding") { try command(.startRelay).relays }
         let clients = RelayClients(self)
         (self.clients, renews) = (clients, false)
-        (faults, clients.network.slowPut) = ((true, true), (0, true))
+        (faults, network.slowWrite) = ((true, true), (0, true))
         try run(milliseconds: 6000)
         faults = (false, false)
         try run(milliseconds: 3000)
@@ -28,7 +28,7 @@ extension StandbySimulation {
         clients.usesSource = false
         try run(until: "evidence") { try command(.check).task.refusal.isEmpty }
         // The write arrives long after its connection has broken.
-        if accident == 2 { clients.network.slowPut = (9000, true) }
+        if accident == 2 { network.slowWrite = (9000, true) }
         faultsUnderHold = accident == 3 ? 2 : 0
         if accident == 1 {
             try require(
@@ -41,12 +41,59 @@ extension StandbySimulation {
         try clients.verify(isForced: false)
     }
 
+    /// One lasting fault after another, none of which may stop the writes for long.
+    func runOutages() throws {
+        (writes, isTrusted, history, faults.standby, network.jitters) = (
+            false, false, [:], false, false
+        )
+        let copy = try SimulatedSite(clusterID: Self.sourceID, stored: try source.backUp())
+        try run(until: "relay") { try command(.startRelay).relays }
+        // The copy has the source's ID, term and revision.
+        network.stray = (((standby.world.leader ?? 0) + 1) % 3, copy)
+        let (clients, revision) = (RelayClients(self), copy.newest.status.revision)
+        (self.clients, clients.usesSource, clients.isIdle) = (clients, false, true)
+        try run(milliseconds: 1000)
+        clients.isIdle = false
+        try run(milliseconds: 1500)
+        try require(
+            copy.newest.status.revision == revision, "a write has gone to a separate cluster")
+        network.stray = nil
+
+        func suffer(_ fault: String, outageMax: UInt64, _ set: (Bool) -> Void) throws {
+            try run(milliseconds: 2500)
+            clients.resetMeasures()
+            set(true)
+            try run(milliseconds: 9000)
+            set(false)
+            try require(
+                clients.outageMilliseconds <= outageMax,
+                "\(fault) has stopped writes for \(clients.outageMilliseconds) ms")
+        }
+        try suffer("a slow list of leases", outageMax: 1000) {
+            network.delays[.leaseLeases] = $0 ? 4000 : nil
+        }
+        try suffer("a slow source", outageMax: 4000) {
+            network.delays = $0 ? [.range: 1500, .put: 1500] : [:]
+        }
+        try require(
+            clients.failureCount == 0, "a slow source has failed \(clients.failureCount) requests")
+        try suffer("a hung member", outageMax: 2500) {
+            network.hungPort =
+                $0 ? standby.newest.status.relay.condition.contact?.endpoint.port : nil
+        }
+        try suffer("a leader without a route", outageMax: 5000) {
+            network.unroutedMember = $0 ? standby.world.leader : nil
+        }
+        try run(milliseconds: 2000)
+        try clients.verify(isForced: false)
+    }
+
     private func cutOver() throws -> StandbyRecord {
         let record = try command(.check)
         guard record.phase == .following, record.task.refusal.isEmpty else { return record }
         // A write is still open when the hold begins.
-        clients?.network.slowPut = (500, false)
-        try run(until: "slow write") { clients?.network.slowPut == nil }
+        network.slowWrite = (500, false)
+        try run(until: "slow write") { network.slowWrite == nil }
         return try command(.cutOver)
     }
 

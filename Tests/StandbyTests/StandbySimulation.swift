@@ -28,6 +28,7 @@ final class StandbySimulation: StandbyHost {
     /// The calls that the standby has made to the source.
     var calls: [Method] = []
     var writes = true
+    var writesToStandby = false
     /// A client that writes once in this many milliseconds, like the holder of a Kubernetes lock.
     var heartbeatMilliseconds: UInt64?
     var renews = true
@@ -39,7 +40,8 @@ final class StandbySimulation: StandbyHost {
     /// The clients on both sides, while the standby relays.
     var clients: RelayClients?
     var faultsUnderHold = 0
-    private(set) var now = Tick(milliseconds: 10_000)
+    private(set) lazy var network = SourceNetwork(self)
+    private(set) var now = Tick(milliseconds: 0)
     private(set) var servedReads = 0
     private(set) var kills = 0
 
@@ -57,6 +59,9 @@ final class StandbySimulation: StandbyHost {
         generator = SeededGenerator(seed: seed)
         source = try SimulatedSite(clusterID: Self.sourceID)
         standby = try SimulatedSite(clusterID: Self.standbyID, standbyOf: "source")
+        // A member's relay, follower and replica compare their times, and clients act at round ones.
+        standby.align(to: 1000)
+        now = standby.routers[0].loop.now
         source.call(
             .leaseGrant,
             LeaseGrantRequest.with { ($0.id, $0.ttl) = (Self.lockLease, Self.lockSeconds) })
@@ -135,7 +140,10 @@ final class StandbySimulation: StandbyHost {
         do {
             try source.tick()
             try standby.tick()
-            if writes, now.milliseconds % 125 == 0 { write() }
+            try network.stray?.site.tick()
+            network.deliver()
+            if writes, now.milliseconds % 125 == 0 { write(to: source) }
+            if writesToStandby, now.milliseconds % 125 == 0 { write(to: standby) }
             if let heartbeatMilliseconds, now.milliseconds % heartbeatMilliseconds == 0 {
                 source.call(.put, PutRequest.with { $0.key = "heartbeat" })
             }
@@ -173,7 +181,7 @@ final class StandbySimulation: StandbyHost {
         try site.kill(member)
     }
 
-    private func write() {
+    private func write(to site: SimulatedSite) {
         let (number, value) = (random(12), Bytes("\(now.milliseconds)"))
         let lease = Int64(100 + random(3))
         func put(_ number: Int, lease: Int64 = 0) -> PutRequest {
@@ -181,16 +189,19 @@ final class StandbySimulation: StandbyHost {
         }
         switch now.milliseconds % 250 == 0 ? 0 : random(7) {
         case 1:
-            source.call(
+            site.call(
                 .txn, TxnRequest.with { $0.success = (0..<4).map { .put(put(number + $0)) } })
         case 2:
-            source.call(
+            site.call(
                 .deleteRange,
                 DeleteRangeRequest.with { ($0.key, $0.rangeEnd) = (put(number).key, "k7") })
         case 3:
-            source.call(.leaseGrant, LeaseGrantRequest.with { ($0.id, $0.ttl) = (lease, 3000) })
-            source.call(.put, put(number, lease: lease))
-        case 4: source.call(.leaseRevoke, LeaseRevokeRequest.with { $0.id = lease })
+            site.call(.leaseGrant, LeaseGrantRequest.with { ($0.id, $0.ttl) = (lease, 3000) })
+            site.call(.put, put(number, lease: lease))
+        case 4: site.call(.leaseRevoke, LeaseRevokeRequest.with { $0.id = lease })
+        case 5...6 where site === standby:
+            site.call(
+                .compact, CompactionRequest.with { $0.revision = clients?.watchedRevision ?? 0 })
         case 5:
             source.call(
                 .compact,
@@ -199,7 +210,7 @@ final class StandbySimulation: StandbyHost {
             standby.call(
                 .compact,
                 CompactionRequest.with { $0.revision = standbyRevision - Int64(random(40)) })
-        default: source.call(.put, put(number))
+        default: site.call(.put, put(number))
         }
     }
 
@@ -248,16 +259,13 @@ final class StandbySimulation: StandbyHost {
 
     private var actingMember: Int { scoutingMember ?? follower?.member ?? 0 }
 
-    func pause(milliseconds: UInt64) {
-        let end = now.advanced(milliseconds: milliseconds)
-        while now < end { tick() }
-    }
+    func wait(milliseconds: UInt64) { tick() }
 
     func connect(to endpoint: EndpointURL, windowBytes: Int32) -> any SourceConnection {
-        SimulatedConnection(self, from: actingMember, to: source.routers[endpoint.port])
+        SourceNetwork.Connection(self, from: actingMember, to: endpoint.port, isRelay: false)
     }
 
-    func quotaBytes(at endpoint: EndpointURL) -> Int64? { nil }
+    func readQuota(at endpoint: EndpointURL) -> () -> SourceQuota { { .unknown } }
 
     func backUp(revision: Int64) -> BackupState {
         guard makesBackups else { return .notConfigured }

@@ -11,14 +11,24 @@ import Testing
 @testable import MemberTestSupport
 
 @Suite struct StandbySimulationTests {
+    @discardableResult
+    private static func run(seed: UInt64, _ scenario: (StandbySimulation) throws -> Void) throws
+        -> StandbySimulation
+    {
+        let simulation = try StandbySimulation(seed: seed)
+        do {
+            try scenario(simulation)
+        } catch {
+            throw ModelFailure("seed \(seed): \(error)")
+        }
+        return simulation
+    }
+
     /// Returns the run's final time, the linearizable reads that were served, and the kills.
     @discardableResult
     private static func run(seed: UInt64) throws -> [Int] {
-        let simulation = try StandbySimulation(seed: seed)
-        do {
-            try simulation.runLife(accident: seed % StandbySimulation.accidentCount)
-        } catch {
-            throw ModelFailure("seed \(seed): \(error)")
+        let simulation = try run(seed: seed) {
+            try $0.runLife(accident: seed % StandbySimulation.accidentCount)
         }
         return [Int(simulation.now.milliseconds), simulation.servedReads, simulation.kills]
     }
@@ -38,11 +48,8 @@ import Testing
     /// Returns the run's final time, the responses that clients got, and the kills.
     @discardableResult
     private static func runRelay(seed: UInt64) throws -> [Int] {
-        let simulation = try StandbySimulation(seed: seed)
-        do {
-            try simulation.runRelay(accident: seed % StandbySimulation.relayAccidentCount)
-        } catch {
-            throw ModelFailure("seed \(seed): \(error)")
+        let simulation = try run(seed: seed) {
+            try $0.runRelay(accident: seed % StandbySimulation.relayAccidentCount)
         }
         return [
             Int(simulation.now.milliseconds), simulation.clients?.responseCount ?? 0,
@@ -62,6 +69,23 @@ import Testing
             try Self.runRelay(seed: seeds.lowerBound) == runs[0], "a seed must repeat its run")
     }
 
+    @Test(
+        "standby: a hung member, a slow source, a lost route or a separate cluster stops no writes for long"
+    )
+    func outages() throws {
+        for seed in modelSeeds(default: 1...1) { try Self.run(seed: seed) { try $0.runOutages() } }
+    }
+
+    private static func runRollback(seed: UInt64) throws {
+        let accidents = StandbySimulation.RollbackAccident.allCases
+        try run(seed: seed) { try $0.runRollback(accidents[Int(seed) % accidents.count]) }
+    }
+
+    @Test(
+        "standby: a rollback loses no write or lease, whatever fails, and refuses an etcd that was used"
+    )
+    func rollback() throws { try modelSeeds(default: 4...7).forEach(Self.runRollback) }
+
     #if SIMULATION
         /// A bug that needs a certain accident is first sought with a seed that has it.
         private static let firstSeeds: [StandbyBug: UInt64] = [
@@ -69,7 +93,7 @@ import Testing
             .barrierPassedEarly: 3,
             .leasesNotRestarted: 3, .openWritesIgnored: 5, .holdReleasedEarly: 5,
             .unknownOutcomeIgnored: 6,
-            .directWritesIgnored: 5,
+            .directWritesIgnored: 5, .replayUnguarded: 6, .targetUnchecked: 7,
         ]
 
         @Test(
@@ -80,9 +104,14 @@ import Testing
             for bug in StandbyBug.allCases {
                 StandbyBug.planted = bug
                 let error = #expect(throws: ModelFailure.self, "\(bug) is not found") {
-                    let first = Self.firstSeeds[bug] ?? (bug.needsRelay ? 4 : 1)
+                    let first = Self.firstSeeds[bug] ?? (bug.scenario == .following ? 1 : 4)
                     for seed in first..<first + 8 {
-                        _ = try (bug.needsRelay ? Self.runRelay : Self.run)(seed)
+                        switch bug.scenario {
+                        case .following: try Self.run(seed: seed)
+                        case .promotion: try Self.runRelay(seed: seed)
+                        case .outages: try Self.run(seed: seed) { try $0.runOutages() }
+                        case .rollback: try Self.runRollback(seed: seed)
+                        }
                     }
                 }
                 Console.warn("standby simulation: \(bug): \(error?.description.prefix(100) ?? "")")

@@ -10,7 +10,7 @@ struct GRPCClientTests {
     @Test("the authority has an IPv6 address in brackets, and is localhost for a Unix socket")
     func origin() {
         func authority(_ host: String, _ port: Int?) -> String {
-            GRPCClient.origin(of: ClientTarget(host: host, port: port)).authority
+            GRPCClientSession.origin(of: ClientTarget(host: host, port: port)).authority
         }
         #expect(authority("::1", 2379) == "[::1]:2379")
         #expect(authority("127.0.0.1", 2379) == "127.0.0.1:2379")

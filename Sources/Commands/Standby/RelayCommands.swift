@@ -51,8 +51,32 @@ enum RelayCommands {
             )
         }
         guard record.phase == .following else { throw record.wrongPhase }
-        var verifiesCertificates = false
-        for member in try client.survey().members {
+        if try states(in: try client.survey()).contains(where: \.verifiesCertificates),
+            !record.relays
+        {
+            try client.confirm(certificateQuestion)
+        }
+        record = try client.run(.with { $0.action = .startRelay }).record
+        guard record.phase == .following else { throw record.wrongPhase }
+        guard record.relays else {
+            throw .refused("forwarding is still off: \(RowText.line(record.task.refusal))")
+        }
+        try awaitMembers(client)
+        guard record.task.refusal.isEmpty else {
+            throw .refused("forwarding is on, but \(RowText.line(record.task.refusal))")
+        }
+        Console.printLine(
+            "The standby forwards writes to \(RowText.line(record.source)). Clients can move to it one at a time."
+        )
+    }
+
+    static let certificateQuestion =
+        "Every certificate that the standby's --trusted-ca-file accepts will be able to write to the source. "
+        + "Does the source trust the same CAs, with the same restrictions?"
+
+    /// The state of every member's relay; throws unless all are up, and their settings allow relaying.
+    static func states(in survey: Survey) throws(CommandError) -> [RelayState] {
+        try survey.members.map { (member) throws(CommandError) in
             let name = RowText.line(member.name)
             guard let relay = member.report?.standby?.relay else {
                 throw .refused(
@@ -61,26 +85,12 @@ enum RelayCommands {
             guard relay.misconfiguration.isEmpty else {
                 throw .refused("\(name) cannot forward: \(RowText.line(relay.misconfiguration))")
             }
-            verifiesCertificates = verifiesCertificates || relay.verifiesCertificates
+            return relay
         }
-        if verifiesCertificates, !record.relays {
-            try client.confirm(
-                "Every certificate that the standby's --trusted-ca-file accepts will be able to write to the source. "
-                    + "Does the source trust the same CAs, with the same restrictions?")
-        }
-        record = try client.run(.with { $0.action = .startRelay }).record
-        guard record.phase == .following else { throw record.wrongPhase }
-        guard record.relays else {
-            throw .refused("forwarding is still off: \(RowText.line(record.task.refusal))")
-        }
-        try awaitMembers(client)
-        Console.printLine(
-            "The standby forwards writes to \(RowText.line(record.source)). Clients can move to it one at a time."
-        )
     }
 
     /// Waits until every member has its connection to the source.
-    private static func awaitMembers(_ client: StandbyClient) throws(CommandError) {
+    static func awaitMembers(_ client: StandbyClient) throws(CommandError) {
         let deadline = MonotonicClock.now.advanced(milliseconds: connectMilliseconds)
         while let member = try client.survey().members.first(where: {
             $0.report?.standby?.relay?.isReady != true

@@ -10,6 +10,8 @@ package struct RelayRecord: FieldMessage, Hashable {
     /// The number of the last task for which members had to hold new writes.
     package var hold: UInt64 = 0
     package var directWrites = DirectWrites.empty
+    /// The memory limit of the smallest member, which bounds a deletion; 0 if an older release leads.
+    package var memoryBytes: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -18,6 +20,24 @@ package struct RelayRecord: FieldMessage, Hashable {
         try fields.field(1, &isOn)
         try fields.field(2, &hold)
         try fields.field(3, &directWrites)
+        try fields.field(4, &memoryBytes)
+    }
+}
+
+/// A lease without keys on the source, which distinguishes it from clusters that were restored from the same snapshot.
+///
+/// Such clusters can agree in their IDs, terms and keys. Once the source has a later put, that serves instead.
+package struct SourceWitness: FieldMessage, Hashable {
+    package var lease: Int64 = 0
+    /// The revision after which a put replaces the lease; 0 once that has happened.
+    package var revision: Int64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &lease)
+        try fields.field(2, &revision)
     }
 }
 
@@ -54,6 +74,9 @@ package struct RelayReport: FieldMessage, Hashable {
     package var certainMilliseconds: UInt64 = 0
     /// The task for which it holds new writes, if all earlier ones have ended and are reported; otherwise 0.
     package var hold: UInt64 = 0
+    /// Whether its connection to the source has responded in time for a while, and the witness of that source.
+    package var reachesSource = false
+    package var witness: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -66,6 +89,8 @@ package struct RelayReport: FieldMessage, Hashable {
         try fields.field(5, &leases)
         try fields.field(6, &certainMilliseconds)
         try fields.field(7, &hold)
+        try fields.field(8, &reachesSource)
+        try fields.field(9, &witness)
     }
 }
 
@@ -96,6 +121,11 @@ package struct RelayState: FieldMessage {
     package var isReady = false
     /// Whether its client ports verify certificates.
     package var verifiesCertificates = false
+    /// The source's alarms, and the size of the database of the member that it uses.
+    package var sourceAlarms: [String] = []
+    package var sourceBytes: Int64 = 0
+    /// Nil if its release cannot roll back.
+    package var target: RollbackTarget?
 
     package static var empty: Self { Self() }
 
@@ -105,6 +135,9 @@ package struct RelayState: FieldMessage {
         try fields.field(2, &failure)
         try fields.field(3, &verifiesCertificates)
         try fields.field(4, &isReady)
+        try fields.field(5, &sourceAlarms)
+        try fields.field(6, &sourceBytes)
+        try fields.field(7, &target)
     }
 }
 
@@ -112,10 +145,17 @@ extension StandbyRecord {
     /// Whether members send their clients' writes to the source.
     package var relays: Bool { phase == .following && relay.isOn }
 
-    /// Whether a promotion may still commit, so that members must hold new writes.
+    /// Whether a promotion or a rollback may still commit, so that new writes must wait.
     ///
     /// - Parameter term: the Raft term of this state, or of an older one; a later leader never finishes the task.
     package func holdsWrites(inTerm term: UInt64) -> Bool {
-        relays && relay.hold == task.number && !task.isFinished && term <= task.term
+        (relays || rollback.isActive) && relay.hold == task.number && !task.isFinished
+            && term <= task.term
+    }
+}
+
+extension AlarmType {
+    package var name: String {
+        self == .noSpace ? "NOSPACE" : self == .corrupt ? "CORRUPT" : "UNKNOWN"
     }
 }

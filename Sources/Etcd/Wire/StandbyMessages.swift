@@ -39,6 +39,11 @@ package struct StandbyRequest: FieldMessage, Hashable {
         package static let cutOver = Action(rawValue: 14)
         /// Tells the leader what a member has relayed.
         package static let report = Action(rawValue: 15)
+        /// Starts to replay this cluster's revisions to the etcd in `--martlet-standby-of`.
+        package static let startRollback = Action(rawValue: 16)
+        package static let cancelRollback = Action(rawValue: 17)
+        /// Holds all writes, replays the rest, and makes the cluster a standby that relays to that etcd.
+        package static let switchBack = Action(rawValue: 18)
 
         /// Whether only members send the action.
         package var isInternal: Bool { [.barrier, .obsolete, .volunteer, .report].contains(self) }
@@ -57,6 +62,8 @@ package struct StandbyRequest: FieldMessage, Hashable {
     package var derivesQuietPeriod = false
     package var member: UInt64 = 0
     package var report = RelayReport.empty
+    /// How long a rollback may take, or a `switchBack` may slow the writers.
+    package var limitMilliseconds: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -70,6 +77,7 @@ package struct StandbyRequest: FieldMessage, Hashable {
         try fields.field(7, &derivesQuietPeriod)
         try fields.field(8, &member)
         try fields.field(9, &report)
+        try fields.field(10, &limitMilliseconds)
     }
 }
 
@@ -91,7 +99,7 @@ package struct StandbyTask: FieldMessage, Hashable {
     package var warnings: [String] = []
     /// After a `prepare`, how long a promotion would wait for the source to be quiet.
     package var quietSeconds: Int64 = 0
-    /// After a `cutOver`, for how long the members had held writes when it finished.
+    /// After a `cutOver` or `switchBack`, for how long writes had been held when it finished.
     package var heldMilliseconds: UInt64 = 0
 
     package static var empty: Self { Self() }
@@ -149,8 +157,9 @@ package struct StandbyRecord: FieldMessage, Hashable {
     /// The source's endpoints, for messages.
     package var source = ""
     package var sourceClusterID: UInt64 = 0
-    /// The source's last known Raft term, which only a restore lowers.
+    /// The source's last known Raft term and commit index, which only a restore lowers.
     package var sourceTerm: UInt64 = 0
+    package var sourceIndex: UInt64 = 0
     /// The client URLs that the source has listed.
     package var memberURLs: [String] = []
     /// The Raft term of a leader that cannot reach the source, and a member that has reached it since; 0 for none.
@@ -165,6 +174,8 @@ package struct StandbyRecord: FieldMessage, Hashable {
     /// The revision and Unix time of the last successful comparison with the source.
     package var comparedRevision: Int64 = 0
     package var comparedSecond: Int64 = 0
+    /// Whether the standby has reconnected on weak evidence since, so that this comparison no longer counts.
+    package var needsComparison = false
     /// The source's auth revision at the last copy of its users, and a Unix time at which they were current.
     package var authRevision: UInt64 = 0
     package var usersSecond: Int64 = 0
@@ -185,6 +196,8 @@ package struct StandbyRecord: FieldMessage, Hashable {
     package var timelineIndex: UInt64 = 0
     package var task = StandbyTask.empty
     package var relay = RelayRecord.empty
+    package var witness = SourceWitness.empty
+    package var rollback = RollbackRecord.empty
 
     package static var empty: Self { Self() }
 
@@ -217,10 +230,26 @@ package struct StandbyRecord: FieldMessage, Hashable {
         try fields.field(25, &gapSecond)
         try fields.field(26, &gapBackup)
         try fields.field(27, &relay)
+        try fields.field(28, &sourceIndex)
+        try fields.field(29, &needsComparison)
+        try fields.field(30, &witness)
+        try fields.field(31, &rollback)
     }
 }
 
 extension RPCStatus {
+    /// The error that this status stands for.
+    ///
+    /// Only the text identifies it, because the codes differ between releases of etcd. A reason follows `readOnly`.
+    private var etcdError: EtcdError? {
+        message.hasPrefix("\(EtcdError.readOnly.rawValue): ")
+            ? .readOnly : EtcdError(rawValue: message)
+    }
+
+    package func isAny(of errors: EtcdError...) -> Bool {
+        etcdError.map { errors.contains($0) } ?? false
+    }
+
     /// Whether this refusal of a `StandbyRequest` comes from etcd, or from a member or leader of an older release.
     package var lacksStandbySupport: Bool {
         code == .unimplemented || self == EtcdError.leaseNotFound.status
@@ -260,6 +289,8 @@ package struct StandbyReport: FieldMessage {
     package var unreportedMember = ""
     /// Nil if the member's release cannot relay.
     package var relay: RelayState?
+    /// The source's quota while the standby relays; 0 if it is unknown.
+    package var sourceQuotaBytes: Int64 = 0
 
     package static var empty: Self { Self() }
 
@@ -273,5 +304,6 @@ package struct StandbyReport: FieldMessage {
         try fields.field(6, &isReplaced)
         try fields.field(7, &unreportedMember)
         try fields.field(8, &relay)
+        try fields.field(9, &sourceQuotaBytes)
     }
 }

@@ -220,7 +220,9 @@ struct BackgroundWork {
         let isCopying = executor.standby.phase == .copying
         let isFrozen = executor.isCorrupt || corruptAlarm == .due || isCopying
         let later = now.advanced(milliseconds: ReplicaLimits.failedWorkPauseMilliseconds)
-        if isFrozen { nextCompactionStep = nextCompactionStep.map { max($0, later) } }
+        if isFrozen || executor.keepsCompactedRows {
+            nextCompactionStep = nextCompactionStep.map { max($0, later) }
+        }
         if isFrozen || isLogSpaceLow {
             pauseDefragmentation(now: now)
             reclamation.nextStep = reclamation.nextStep.map { max($0, later) }
@@ -403,7 +405,7 @@ struct BackgroundWork {
                 responses.append(waiter.response)
                 continue
             }
-            guard !executor.isCorrupt, !executor.isReadOnly else {
+            guard !executor.isCorrupt, !executor.refusesWrites else {
                 // No lease is revoked in these states, so fail the keepalive; etcd would block its stream.
                 let status = executor.status(of: executor.isCorrupt ? .corrupt : .readOnly)
                 responses.append(

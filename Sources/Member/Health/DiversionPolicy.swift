@@ -40,7 +40,9 @@ struct DiversionPolicy {
             if ServerBug.closedWithoutEvidence.isPlanted { return !state.serves }
         #endif
         // These two begin at once and often end within moments; the other states include their wait.
-        let wait = state == .corrupt || state == .cannotRelay ? HealthLimits.tolerance : 0
+        let wait =
+            state == .corrupt
+            ? HealthLimits.tolerance : state == .cannotRelay ? HealthLimits.freshness : 0
         return !state.serves && now.since(period.since) >= wait
             && now.since(evidenceSince ?? now) >= HealthLimits.evidenceMin
     }

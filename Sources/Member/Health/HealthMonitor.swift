@@ -169,7 +169,7 @@ final class HealthMonitor: ReplicaPart {
         if status.isStarved { return .starved }
         if diskWait >= timeout { return .diskStalled }
         if isLagging { return .lagging }
-        if status.cannotRelay { return .cannotRelay }
+        if status.relay.condition.isUnavailable { return .cannotRelay }
         // Under NOSPACE a member stays ready, as in etcd.
         if status.isDiskFull { return .diskFull }
         let awaitsQuorum = !status.isOutOfSpace && !status.leadsAsSoleVoter

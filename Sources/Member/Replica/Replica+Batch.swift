@@ -14,12 +14,16 @@ extension Replica {
         pipeline.canStartBatch(isSoleVoter: status.leadsAsSoleVoter, now: now)
     }
 
-    /// Whether the next batch must wait for checkpoints to catch up, or for a reader to release the pages that it pins.
+    /// Whether the next batch must wait for checkpoints or a rollback to catch up, or for a reader to release pages.
     var isThrottled: Bool {
         let isBlockedByReader = resources.pageMemory.isBlockedByReader
         leadership?.note(isBlockedByReader: isBlockedByReader, now: now)
         return resources.delaysBatch(after: pipeline.lastBegun) || isBlockedByReader
-            || resources.waitsForPageMemory()
+            || resources.waitsForPageMemory() || pacedRequestsMax == 0
+    }
+
+    private var pacedRequestsMax: Int {
+        tip?.executor.pacedRequestsMax(afterMilliseconds: now.since(pipeline.lastBegun)) ?? .max
     }
 
     /// Executes queued requests in batches, until a limit on uncommitted batches or on memory is reached.
@@ -84,7 +88,7 @@ extension Replica {
 
     /// Takes the requests for the next batch; a membership change forms its own batch.
     private func takeBatchRequests(for executor: Executor, onlyLight: Bool) -> RequestQueue.Batch {
-        let countMax = ReplicaLimits.requestsPerBatchMax
+        let countMax = min(ReplicaLimits.requestsPerBatchMax, pacedRequestsMax)
         let bytesMax = resources.capacity.budget.batchBytes
         if onlyLight { return backlog.takeLightBatch(countMax: countMax, bytesMax: bytesMax) }
         backlog.usage.beginRound()

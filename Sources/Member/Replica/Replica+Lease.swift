@@ -111,7 +111,9 @@ extension Replica {
 
     /// Restarts a lease's TTL; returns nil if the lease has expired or its TTL must first be persisted.
     private func renew(_ id: Int64, for origin: RequestOrigin) -> Lease? {
-        if let executor = tip?.executor, executor.isReadOnly {
+        if let executor = tip?.executor,
+            executor.isReadOnly || executor.standby.holdsWrites(inTerm: node.term.rawValue)
+        {
             responder.deliver(.failure(executor.standby.refusal), to: origin)
             return nil
         }

@@ -56,7 +56,6 @@ package final class SharedStatus: Sendable {
     private let atomicCapacity = Atomic<UInt64>(0)
     private let atomicPublishWaiters = Atomic<UInt64>(0)
     private let atomicWithoutV2 = Atomic<Bool>(false)
-    private let atomicCannotRelay = Atomic<Bool>(false)
     private let lockedCandidacy = Mutex(Candidacy())
     private let lockedHealth = Mutex(MemberHealth())
     private let lockedTransferCause = Mutex(TransferCause.request)
@@ -252,7 +251,7 @@ package final class SharedStatus: Sendable {
     /// The replica's last assessment, with what other threads have found since: it may be hung, or asleep.
     package var health: MemberHealth {
         var health = lockedHealth.withLock { $0 }
-        if health.state.serves, cannotRelay { health.state = .cannotRelay }
+        if health.state.serves, relay.condition.isUnavailable { health.state = .cannotRelay }
         if hungLoop != nil { health.state = .hung }
         if isReplicaBlocked { health = MemberHealth(state: .hung, turnsClientsAway: true) }
         return health
@@ -365,13 +364,7 @@ package final class SharedStatus: Sendable {
     /// The leases that event loops may renew without the replica.
     package let sharedLeases = SharedLeases()
 
-    package let relayReports = RelayReports()
-
-    /// Whether this member should forward requests to a standby's source, and cannot forward any.
-    package var cannotRelay: Bool {
-        get { atomicCannotRelay.load(ordering: .relaxed) }
-        set { atomicCannotRelay.store(newValue, ordering: .relaxed) }
-    }
+    package let relay = RelayStatus()
 
     package init() {}
 

@@ -3,11 +3,11 @@
 
 internal import Etcd
 internal import Raft
-internal import Storage
+package import Storage
 
 extension Executor {
-    /// The TTL of a lease that ended on the source before its TTL could be read; the deletion of its keys follows.
-    private static let unknownLeaseSeconds: Int64 = 60
+    /// The TTL of a lease whose own is not read yet, or which ended on the source before that.
+    package static let unknownLeaseSeconds: Int64 = 60
     /// The cost of erasing a row, in key changes; it keeps a step's dirty pages far below the limit of a batch.
     private static let changesPerErasedRow = 10
 
@@ -27,6 +27,10 @@ extension Executor {
             guard task.number == standby.task.number, !standby.task.isFinished,
                 !task.hasSucceeded(.cutOver) || standby.holdsWrites(inTerm: batch.term.rawValue)
             else { throw .refused(.canceled) }
+        case .rollback(let progress):
+            guard mayAdvanceRollback(to: progress) else { throw .refused(.canceled) }
+        case .switchBack(let decision):
+            guard maySwitchBack(decision) else { throw .refused(.canceled) }
         default: break
         }
         return try changingStandby { () throws(StorageError) in try apply(command.change) }
@@ -58,7 +62,7 @@ extension Executor {
             if compacted > 0 { try restartCompaction() }
             standby.enter(.following)
             if standby.sourceClusterID != clusterID { standby.memberURLs = [] }
-            (standby.sourceClusterID, standby.sourceTerm) = (clusterID, 0)
+            (standby.sourceClusterID, standby.sourceTerm, standby.sourceIndex) = (clusterID, 0, 0)
         case .leases(let rows, let removed):
             for row in rows { try store(row) }
             for id in removed { try removeIfUnused(lease: id) }
@@ -76,6 +80,7 @@ extension Executor {
             )
         case .compared(let second):
             (standby.comparedRevision, standby.comparedSecond) = (keys.revision, second)
+            standby.needsComparison = false
         case .members(let urls): standby.memberURLs = urls
         case .reachability(let isReached):
             (standby.unreachableTerm, standby.volunteer) = (isReached ? 0 : batch.term.rawValue, 0)
@@ -89,14 +94,20 @@ extension Executor {
             standby.refuseTask(reason)
         case .finishTask(let task): try finish(task)
         case .strayWrite(let revision): standby.strayRevision = revision
-        case .directWrites(let writes):
-            if standby.relays { standby.relay.directWrites = writes }
-        case .hold(let task): if standby.relays { standby.relay.hold = task }
+        case .directWrites(let writes): if standby.relays { standby.relay.directWrites = writes }
+        case .hold(let task): return try hold(for: task)
+        case .sourceIndex(let index): standby.sourceIndex = index
+        case .needsComparison: standby.needsComparison = true
+        case .witness(let witness): standby.witness = witness
+        case .rollback(let progress): advanceRollback(to: progress)
+        case .switchBack(let decision): try switchBack(decision)
         }
+        if standby.relays { standby.relay.memoryBytes = Int64(batch.budget.limitBytes) }
         return []
     }
 
-    private func finish(_ task: StandbyTask) throws(StorageError) {
+    func finish(_ task: StandbyTask) throws(StorageError) {
+        allowForHeldRenewals()
         standby.task = task
         standby.task.isFinished = true
         (standby.task.revision, standby.task.milliseconds) = (keys.revision, now.milliseconds)
@@ -213,6 +224,14 @@ extension Executor {
 }
 
 extension EtcdAuth {
+    /// Whether a store has exactly these users, passwords and roles.
+    package func equals(usersOn connection: Connection) throws(StorageError) -> Bool {
+        let (ours, theirs) = (try EtcdAuth(on: connection).sorted, sorted)
+        return (ours.isEnabled, ours.users, ours.roles) == (
+            theirs.isEnabled, theirs.users, theirs.roles
+        )
+    }
+
     /// The same users and roles, with permissions in the order in which `AuthTable` returns them.
     fileprivate var sorted: EtcdAuth {
         var copy = self

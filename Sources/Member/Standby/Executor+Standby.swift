@@ -3,6 +3,7 @@
 //
 //   copying --> following <--> stopped          following, stopped --> promoted
 //      ^------------------------'               none, promoted --> demoted --> following, copying or none
+//                                               none, promoted --> following (Executor+Rollback.swift)
 
 internal import Calls
 internal import Etcd
@@ -20,7 +21,7 @@ extension Executor {
         #if SIMULATION
             if StandbyBug.leasesExpire.isPlanted { return true }
         #endif
-        return !isReadOnly
+        return !refusesWrites
     }
 
     /// A stopped standby keeps its history, which may be the only one left.
@@ -74,21 +75,29 @@ extension Executor {
         case (.barrier, .following): standby.barrier += 1
         case (.volunteer, _) where standby.unreachableTerm == batch.term.rawValue:
             standby.volunteer = request.member
-        case (.report, _): relayReports?.add(request.report)
+        case (.report, _):
+            let isVoter = members.contains { $0.id == request.report.member && !$0.isLearner }
+            relay?.add(request.report, isFromVoter: isVoter, now: now)
+        case (.startRollback, .none), (.startRollback, .promoted): return startRollback(request)
+        case (.cancelRollback, _) where standby.rollback.isActive: endRollback("it was canceled")
         case (.stopRelay, _) where standby.relay.isOn:
             standby.relay = .empty
             standby.refuseTask("another command has turned forwarding off")
             // A check of the evidence does not justify a promotion without the hold.
             standby.task.term = 0
+        case (.switchBack, _) where isSwitchingBack: break
         case (.cutOver, .following) where standby.relays && isCheckedForPromotion,
+            (.switchBack, _) where standby.rollback.stage == .ready,
             (.startRelay, .following), (.prepare, .following), (.check, .following),
             (.resume, .following),
             (.resume, .stopped),
             (.resume, .demoted), (.replace, .following), (.replace, .stopped), (.replace, .demoted),
             (.replace, .copying) where !standby.gapBackup.isEmpty:
+            standby.rollback.writesPerSecond = 0
             let number = standby.task.number + 1
             standby.task = .with {
                 ($0.number, $0.term, $0.request) = (number, batch.term.rawValue, request)
+                $0.milliseconds = now.milliseconds
             }
         case (.promote, .following) where !standby.relays && isCheckedForPromotion: try promote()
         case (.force, .following), (.force, .stopped):
@@ -103,10 +112,11 @@ extension Executor {
             compaction.begin(at: keys.revision)
             try compactor.begin(at: keys.revision)
         case (.demote, .none), (.demote, .promoted):
+            if standby.rollback.isActive { endRollback("the cluster was demoted") }
             standby.enter(.demoted)
             standby.task.term = 0
             (standby.promotedRevision, standby.strayRevision, standby.sourceClusterID) = (0, 0, 0)
-            (standby.sourceTerm, standby.memberURLs) = (0, [])
+            (standby.sourceTerm, standby.sourceIndex, standby.memberURLs) = (0, 0, [])
             (standby.comparedRevision, standby.comparedSecond) = (0, 0)
             leases.unshareAll()
         case (.cancelDemotion, .demoted):

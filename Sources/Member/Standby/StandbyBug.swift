@@ -44,13 +44,44 @@
         case unknownOutcomeIgnored
         /// A promotion ignores direct writes.
         case directWritesIgnored
+        /// Events are not applied while the leader waits for another call.
+        case eventsWaitForCalls
+        /// A member dials no other endpoint until its connection has failed.
+        case hungMemberKept
+        /// A leader without a route to the source ignores that other members have one.
+        case cutOffLeaderStays
+        /// A connection is used if the cluster's ID and revision are right.
+        case separateClusterAccepted
+
+        // These need a rollback too.
+        /// The leader executes writes until the switch.
+        case switchWithoutHold
+        /// A write that the leader has refused during the hold fails.
+        case heldWriteFails
+        /// A compaction removes revisions that etcd lacks.
+        case historyNotKept
+        /// Leases without keys are not copied.
+        case leasesNotReconciled
+        /// A replayed revision is executed again if it arrives twice.
+        case replayUnguarded
+        /// etcd's keys are not compared before the replay.
+        case targetUnchecked
 
         // Set before a run begins, in a process that runs nothing else.
         package nonisolated(unsafe) static var planted: StandbyBug?
 
         package var isPlanted: Bool { Self.planted == self }
-        package var needsRelay: Bool {
-            Self.allCases.drop { $0 != .revisionNotAwaited }.contains(self)
+
+        package enum Scenario { case following, promotion, outages, rollback }
+
+        /// The part of the simulation that can find the bug.
+        package var scenario: Scenario {
+            let starts: [(Self, Scenario)] = [
+                (.switchWithoutHold, .rollback), (.eventsWaitForCalls, .outages),
+                (.revisionNotAwaited, .promotion),
+            ]
+            return starts.first { start, _ in Self.allCases.drop { $0 != start }.contains(self) }?.1
+                ?? .following
         }
     }
 #endif

@@ -21,6 +21,23 @@ package struct SourceChange: Sendable {
     package var byteCount: Int { key.count + value.count + MemoryLayout<Self>.size }
 }
 
+/// What the leader has found under the hold of a rollback: etcd has this cluster's whole state.
+package struct RollbackDecision: Sendable {
+    let task: StandbyTask
+    let source: String
+    let header: ResponseHeader
+    let authRevision: UInt64
+    let second: Int64
+
+    package init(
+        _ task: StandbyTask, source: String, header: ResponseHeader, authRevision: UInt64,
+        second: Int64
+    ) {
+        (self.task, self.source, self.header) = (task, source, header)
+        (self.authRevision, self.second) = (authRevision, second)
+    }
+}
+
 /// A request of the leader's `SourceFollower`.
 package struct StandbyCommand: Sendable {
     package enum Change: Sendable {
@@ -52,8 +69,14 @@ package struct StandbyCommand: Sendable {
         case finishTask(StandbyTask)
         case strayWrite(revision: Int64)
         case directWrites(DirectWrites)
-        /// Makes all members hold new writes until the task has finished.
+        /// Holds new writes until the task has finished.
         case hold(task: UInt64)
+        case sourceIndex(UInt64)
+        case needsComparison
+        case witness(SourceWitness)
+        /// Records the progress or the failure of a rollback.
+        case rollback(RollbackRecord)
+        case switchBack(RollbackDecision)
     }
 
     let change: Change

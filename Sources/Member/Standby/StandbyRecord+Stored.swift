@@ -56,11 +56,13 @@ extension StandbyRecord {
     /// The error for a request that only the primary can serve.
     package var refusal: RPCStatus {
         let reason =
-            phase == .demoted
-            ? "it was demoted for a switch to another cluster"
-            : "it is a standby of \(source)"
-                + (phase == .stopped ? ", and has stopped following it" : "")
-                + (relays ? ", and forwards only keys and leases: make this change there" : "")
+            !phase.isReadOnly
+            ? "it holds writes for a rollback: try again"
+            : phase == .demoted
+                ? "it was demoted for a switch to another cluster"
+                : "it is a standby of \(source)"
+                    + (phase == .stopped ? ", and has stopped following it" : "")
+                    + (relays ? ", and forwards only keys and leases: make this change there" : "")
         return RPCStatus(EtcdError.readOnly.code, "\(EtcdError.readOnly.rawValue): \(reason)")
     }
 

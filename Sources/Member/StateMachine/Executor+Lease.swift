@@ -122,7 +122,9 @@ extension Executor {
     func expire(_ id: Int64, stepMax: Int? = nil) throws(RequestFailure) -> Bool {
         defer { keys.finishRequest() }
         allowance.begin()
-        guard expiresLeases, let lease = leases[id], lease.deadline <= now else { return true }
+        // A request of this batch may have begun a hold, after which the lease must still expire.
+        guard expiresLeases else { return false }
+        guard let lease = leases[id], lease.deadline <= now else { return true }
         // In the original store format (`plain`), a batch cannot span several log entries, so it needs a limit.
         let isPlain = converter.state.current == .plain
         let limit = min(

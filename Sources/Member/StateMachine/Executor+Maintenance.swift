@@ -30,6 +30,7 @@ extension Executor {
                 ServerBug.compactsOneMore.isPlanted && revision < keys.revision
                 ? revision + 1 : revision
         #endif
+        try endOrphanedRollback()
         compaction.begin(at: revision)
         try storing { () throws(StorageError) in try compactor.begin(at: revision) }
     }
@@ -40,12 +41,22 @@ extension Executor {
         try storing { () throws(StorageError) in try alarmRegistry.raise(row) }
     }
 
+    /// The alarms of a standby's source, which fail relayed requests as its own would.
+    private var sourceAlarms: [AlarmRow] {
+        guard standby.relays, let relay else { return [] }
+        return relay.condition.sourceAlarms.map {
+            AlarmRow(member: $0.memberID, kind: $0.alarm.rawValue)
+        }
+    }
+
     func alarm(_ request: AlarmRequest) throws(RequestFailure) -> [UInt8] {
         var shown: [AlarmRow] = []
         let row = AlarmRow(member: request.memberID, kind: request.alarm.rawValue)
         switch request.action {
         case .get:
-            shown = alarms.filter { request.alarm == .none || $0.kind == request.alarm.rawValue }
+            shown = (alarms + sourceAlarms).filter {
+                request.alarm == .none || $0.kind == request.alarm.rawValue
+            }
         case .activate:
             if request.alarm != .none {
                 guard alarms.count < ReplicaLimits.alarmsMax || alarms.contains(row) else {
@@ -60,6 +71,9 @@ extension Executor {
                 shown = [row]
             }
         case .deactivate:
+            guard alarms.contains(row) || !sourceAlarms.contains(row) else {
+                throw .refused(.readOnly)
+            }
             if alarms.contains(row) {
                 try storing { () throws(StorageError) in
                     if request.alarm == .noSpace {

@@ -102,7 +102,8 @@ package final class Executor {
     var neverVotes: (MemberID) -> Bool = { _ in false }
     var compaction: CompactionMark
     var standby: StandbyRecord
-    var relayReports: RelayReports?
+    /// Nil unless this member has `--martlet-standby-of`.
+    var relay: RelayStatus?
     /// Returns whether any of these members is low on disk space, which pauses a format downgrade.
     var isAnyDiskNearlyFull: ([MemberRow]) -> Bool = { _ in false }
     var batch = OpenBatch.none
@@ -315,7 +316,8 @@ package final class Executor {
             keys.finishRequest()
         }
         if auth.isEnabled { try authorize(body, by: principal) }
-        if isReadOnly { try refuseWrite(body) }
+        if refusesWrites { try refuseWrite(body) }
+        if standby.rollback.isActive { try refuseChangeOfUsers(body) }
         guard isRetry else { return try dispatch(body, by: principal) }
         let usual = limits
         limits = usual.forRetry

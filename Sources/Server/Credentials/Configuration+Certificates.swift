@@ -13,6 +13,7 @@ extension Configuration {
         [
             certFile, keyFile, trustedCAFile, clientCRLFile, peerTLS.certFile, peerTLS.keyFile,
             peerTLS.clientCertFile, peerTLS.clientKeyFile, peerTLS.trustedCAFile, peerTLS.crlFile,
+            standby.certFile, standby.keyFile, standby.caFile,
         ].filter { !$0.isEmpty }
     }
 
@@ -29,6 +30,9 @@ extension Configuration {
                 ("peer", peerTLS.certFile, peerTLS.isShared ? [] : initialAdvertisePeerURLs),
                 ("peer-client", peerTLS.clientCertFile, []), ("peer-ca", peerTLS.trustedCAFile, []),
             ]
+        }
+        if standby.usesTLS {
+            uses += [("source-client", standby.certFile, []), ("source-ca", standby.caFile, [])]
         }
         return uses.filter { !$0.file.isEmpty }.compactMap { use, file, urls in
             do throws(TransportError) {

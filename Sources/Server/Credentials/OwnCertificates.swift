@@ -33,7 +33,7 @@ extension Configuration {
     /// Warns about expiring or mismatched certificates, since clients would only report a failed handshake.
     private func warnOfExpiry(_ logger: Logger) {
         var files: [String] = []
-        for file in [certFile, peerTLS.certFile, peerTLS.outgoingCertFile]
+        for file in [certFile, peerTLS.certFile, peerTLS.outgoingCertFile, standby.certFile]
         where !file.isEmpty && !files.contains(file) {
             files.append(file)
         }

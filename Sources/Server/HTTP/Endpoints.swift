@@ -229,9 +229,12 @@ final class Endpoints: HTTPHandler {
         excluded: [String], isLocal: Bool, _ report: @escaping (String?) -> Void
     ) {
         let kinds = router.context.status.alarmKinds
-        for (kind, name) in [(AlarmType.noSpace, "NOSPACE"), (AlarmType.corrupt, "CORRUPT")]
-        where kinds & 1 << UInt8(kind.rawValue) != 0 && !excluded.contains(name) {
-            return report("ALARM \(name)")
+        for kind in [AlarmType.noSpace, .corrupt] where !excluded.contains(kind.name) {
+            // A restart of this member would not clear an alarm of its source.
+            let isOnSource = !isLocal && router.context.status.relay.condition.hasSourceAlarm(kind)
+            if kinds & 1 << UInt8(kind.rawValue) != 0 || isOnSource {
+                return report("ALARM \(kind.name)")
+            }
         }
         if !isLocal, router.context.status.leader == nil { return report("RAFT NO LEADER") }
         // The alarm is missing if raising it needs a corrupt page. A liveness probe must not interrupt a repair.
@@ -299,7 +302,9 @@ final class Endpoints: HTTPHandler {
     private func run(check name: String, of probe: Probe, _ report: @escaping (String?) -> Void) {
         switch name {
         case "data_corruption":
-            let isCorrupt = router.context.status.isCorrupt
+            let isCorrupt =
+                router.context.status.isCorrupt
+                || router.context.status.relay.condition.hasSourceAlarm(.corrupt)
             // Other members still serve, so a load balancer should skip this member until it is repaired.
             let isDatabaseCorrupt = router.context.status.hasLocalCorruption
             report(

@@ -41,7 +41,7 @@ struct ServiceDependencies: Sendable {
     /// Nil if API v2 is disabled.
     let v2: V2Statistics?
     /// Nil unless the member is configured as a standby.
-    let relay: RelayThread?
+    let relay: RelayLoop?
     /// Nil if the discovery service is disabled.
     let discovery: V2Statistics?
 }

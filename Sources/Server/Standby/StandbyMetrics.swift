@@ -77,7 +77,10 @@ final class StandbyMetrics: Sendable {
             "martlet_standby_forwarding",
             "0 unless a standby forwards writes; then 1, or 2 while this member cannot."
         ).bind { [weak self] in
-            self?.state.withLock { !$0.record.relays ? 0 : $0.relay.failure.isEmpty ? 1 : 2 } ?? 0
+            self?.state.withLock {
+                !$0.record.relay.isOn
+                    ? 0 : $0.relay.failure.isEmpty && $0.relay.sourceAlarms.isEmpty ? 1 : 2
+            } ?? 0
         }
         registry.gauge(
             "martlet_standby_direct_write_timestamp_seconds",
@@ -109,6 +112,7 @@ final class StandbyMetrics: Sendable {
                 progress.failure, progress.unreportedMember
             )
             report.sourceRevision = progress.sourceRevision
+            if case .bytes(let bytes) = progress.sourceQuota { report.sourceQuotaBytes = bytes }
             // A new leader knows only when the last change arrived, which is an upper bound.
             report.lagMilliseconds =
                 progress.currentAt == nil && state.changeSecond > 0

@@ -15,7 +15,7 @@ internal import Synchronization
 
 /// Runs on every member, because a member without the flags must still report that its cluster is a standby.
 final class StandbyThread: StandbyHost, @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards `awaited` and `outcome`; `thread` is the owner's, the rest the thread's.
+    // @unchecked Sendable: `monitor` guards the vars after it; `thread` is the owner's, the rest the thread's.
     private let configuration: Configuration
     private let identity: Identity
     private let options: StandbyOptions
@@ -30,7 +30,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private let stopping = StopSignal()
     private let ended = StopSignal()
     /// Nil unless the member is configured as a standby.
-    let relay: RelayThread?
+    let relay: RelayLoop?
     private var thread: SystemThread?
     private var follower: SourceFollower?
     private var scout: SourceScout?
@@ -40,6 +40,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private let responded = MonitorCondition()
     private var awaited: UInt64 = 0
     private var outcome: RequestOutcome?
+    /// Whether a connection has had news since the last wait.
+    private var hasNews = false
 
     private static let pollMilliseconds: UInt64 = 100
     private static let ordinaryPollMilliseconds: UInt64 = 1000
@@ -64,7 +66,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         self.options = options
         relay =
             configuration.standby.isOn
-            ? RelayThread(options, inbox: inbox, metrics: metrics.standby, logger: logger) : nil
+            ? RelayLoop(options, inbox: inbox, metrics: metrics.standby, logger: logger) : nil
         reader = LoopStore(pages: pages) { _ in }
     }
 
@@ -144,6 +146,14 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
                         stored.relays
                             ? "forwarding writes to the source" : "stopped forwarding writes")
                 }
+                if stored.rollback.isActive != (record?.rollback.isActive ?? false), !stored.relays
+                {
+                    logger.info(
+                        stored.rollback.isActive
+                            ? "began a rollback to etcd" : "gave up the rollback to etcd",
+                        metadata: ["reason": "\(stored.rollback.reason)"])
+                }
+                if relay == nil { inbox.status.relay.condition.isUnavailable = stored.relay.isOn }
                 (record, readIndex) = (stored, index)
             }
         } catch {
@@ -172,7 +182,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         default:
             guard configuration.standby.isOn else { return }
             logger.warning(
-                "this cluster is not a standby: --martlet-standby-of needs a new or a demoted cluster"
+                "this cluster is not a standby: --martlet-standby-of needs a new or a demoted cluster, or a rollback"
             )
         }
     }
@@ -191,12 +201,22 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     var second: Int64 { WallClock.secondsSince1970 }
     var isStopping: Bool { stopping.isTriggered || leadingTerm != follower?.term }
 
-    func pause(milliseconds: UInt64) {
-        _ = stopping.pause(until: MonotonicClock.nanoseconds + milliseconds * 1_000_000)
+    func wait(milliseconds: UInt64) {
+        // A long wait must not hide a forced promotion from the metrics.
+        publishRecord()
+        monitor.withLock {
+            let end = MonotonicClock.nanoseconds + milliseconds * 1_000_000
+            if !hasNews { responded.wait(monitor, untilNanoseconds: end) }
+            hasNews = false
+        }
     }
 
-    func quotaBytes(at endpoint: EndpointURL) -> Int64? {
-        configuration.standby.quotaBytes(at: endpoint)
+    func readQuota(at endpoint: EndpointURL) -> () -> SourceQuota {
+        let reading = Parallel<SourceQuota>()
+        reading.start { [settings = configuration.standby] in
+            settings.quotaBytes(at: endpoint).map(SourceQuota.bytes) ?? .unknown
+        }
+        return { reading.wait(forMoreThan: 0, until: 0)[0] ?? .pending }
     }
 
     func backUp(revision: Int64) -> BackupState {
@@ -220,16 +240,15 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         inbox.add(&request)
     }
 
-    func connect(to endpoint: EndpointURL, windowBytes: Int32) throws(StandbyFailure)
-        -> any SourceConnection
-    {
-        try SourceSocket(
-            to: endpoint, configuration.standby, messageBytesMax: options.budget.sourceMessageBytes,
-            windowBytes: windowBytes
-        ) { [unowned self] in
-            // A long wait must not hide a forced promotion from the metrics.
-            publishRecord()
-            return isStopping
+    func connect(to endpoint: EndpointURL, windowBytes: Int32) -> any SourceConnection {
+        SourceChannel(
+            to: configuration.standby.target(endpoint), on: SourceChannel.followerLoop,
+            windowBytes: windowBytes,
+            messageBytesMax: options.budget.sourceMessageBytes
+        ) { [weak self] in
+            guard let self else { return }
+            monitor.withLock { hasNews = true }
+            responded.signal()
         }
     }
 

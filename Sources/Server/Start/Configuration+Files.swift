@@ -11,6 +11,7 @@ extension Configuration {
         do throws(TransportError) {
             try checkClientTLS()
             _ = try loadedPeerTLS { _ in }
+            if standby.usesTLS { try standby.tls.check() }
         } catch {
             return explain(error)
         }

@@ -36,6 +36,8 @@ struct CallTable {
     private let loop: Int32
     private var slots: [Slot] = []
     private var free: [UInt32] = []
+    /// The requests that may have to be sent again, by slot; never iterated.
+    private var kept: [UInt32: ReplicaRequest] = [:]
 
     init(loop: Int32) {
         self.loop = loop
@@ -83,13 +85,30 @@ struct CallTable {
         _ ticket: CallTicket
     ) -> (call: any ServiceCall, purpose: Purpose, isProposal: Bool)? {
         let index = Int(ticket.slot)
-        guard slots.indices.contains(index), slots[index].generation == ticket.generation,
-            let call = slots[index].call
-        else { return nil }
+        guard let call = call(of: ticket) else { return nil }
         let purpose = slots[index].purpose
         let isProposal = slots[index].isProposal
         release(index)
         return (call, purpose, isProposal)
+    }
+
+    private func call(of ticket: CallTicket) -> (any ServiceCall)? {
+        let index = Int(ticket.slot)
+        return slots.indices.contains(index) && slots[index].generation == ticket.generation
+            ? slots[index].call : nil
+    }
+
+    mutating func keep(_ request: ReplicaRequest, for ticket: CallTicket) {
+        if call(of: ticket) != nil { kept[ticket.slot] = request }
+    }
+
+    /// Returns a request that was kept; its call stays in the table.
+    mutating func takeRequest(of ticket: CallTicket) -> (
+        request: ReplicaRequest, call: any ServiceCall
+    )? {
+        guard let call = call(of: ticket), let request = kept.removeValue(forKey: ticket.slot)
+        else { return nil }
+        return (request, call)
     }
 
     /// Removes and returns the calls whose deadline has passed.
@@ -110,6 +129,7 @@ struct CallTable {
     private mutating func release(_ index: Int) {
         precondition(slots[index].call != nil, "place \(index) is free: two calls would share it")
         slots[index].call = nil
+        if !kept.isEmpty { kept[UInt32(index)] = nil }
         if case .stream = slots[index].purpose { keepAliveCount -= 1 }
         slots[index].purpose = .unary
         if let load = slots[index].load {

@@ -31,9 +31,15 @@ final class LeaderRequirement {
         let status = context.status
         // A stalled member counts as leaderless, except for keepalives, which it can still forward to the leader.
         guard !status.isStalled || method == .leaseKeepAlive else { return false }
+        guard method != .watch || !lacksSource else { return false }
         return status.leader != nil
             || context.environment.now.since(status.leaderLostAt)
                 < context.limits.electionTimeoutMilliseconds
+    }
+
+    /// Whether a standby that relays has lost its source; if a peer serves, clients are sent there instead.
+    private var lacksSource: Bool {
+        context.status.relay.condition.isStale && !context.status.mayDivert
     }
 
     /// Registers a call that is to fail after three election timeouts without a leader (G9).
@@ -62,12 +68,12 @@ final class LeaderRequirement {
         }
     }
 
-    /// Removes and returns all calls if there has been no leader for too long; otherwise returns none.
+    /// Removes and returns all calls if there has been no leader for too long, or the watches without a source.
     private func takeCallsIfLeaderless() -> [any ServiceCall] {
         removeClosed()
         guard context.status.leader == nil else {
             leaderlessSince = nil
-            return []
+            return lacksSource ? takeAllButKeepAlives() : []
         }
         let now = context.environment.now
         let since = leaderlessSince ?? now

@@ -81,18 +81,15 @@ final class MaintenanceService {
         if response.leader == 0 || context.status.isStalled {
             response.errors.append(EtcdError.noLeader.rawValue)
         }
-        response.errors += alarms.map { "memberID:\($0.member) alarm:\(Self.alarmName($0.kind)) " }
+        let own = alarms.map {
+            AlarmMember(memberID: $0.member, alarm: AlarmType(rawValue: $0.kind))
+        }
+        response.errors += (own + context.status.relay.condition.sourceAlarms).map {
+            "memberID:\($0.memberID) alarm:\($0.alarm.name) "
+        }
         var writer = ProtoWriter()
         writer.statusResponse(response)
         return writer.take()
-    }
-
-    private static func alarmName(_ kind: Int32) -> String {
-        switch AlarmType(rawValue: kind) {
-        case .noSpace: "NOSPACE"
-        case .corrupt: "CORRUPT"
-        default: "UNKNOWN"
-        }
     }
 
     /// Responds with a hash of all pages, so it covers the whole database file, not just the keys (Rules.md M7).
@@ -130,7 +127,13 @@ final class MaintenanceService {
     private func defragment(_ call: any ServiceCall) {
         context.environment.submit(
             ReplicaRequest(origin: .nobody, body: .defragment, byteCount: 0))
-        replicaClient.complete(call, [])
+        guard context.status.relay.condition.hasSourceAlarm(.noSpace) else {
+            return replicaClient.complete(call, [])
+        }
+        let reason =
+            "etcdserver: only this standby is defragmented: its source has a NOSPACE alarm, so defragment the "
+            + "source's members, and disarm it there"
+        replicaClient.end(call, RPCStatus(.failedPrecondition, reason))
     }
 
     /// Transfers leadership, and responds once the target is the leader (Rules.md M9).

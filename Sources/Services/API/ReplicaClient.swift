@@ -161,10 +161,16 @@ package final class ReplicaClient {
         if let relayClient {
             relayClient.relay(request, for: call, ticket: ticket)
         } else {
-            context.environment.submit(request)
+            sendToReplica(request, ticket)
         }
         chargeWaiting()
         scheduleSweep()
+    }
+
+    /// Submits a request that has its ticket, and keeps it if a rollback could make the leader refuse it.
+    func sendToReplica(_ request: ReplicaRequest, _ ticket: CallTicket) {
+        if context.relay != nil { table.keep(request, for: ticket) }
+        context.environment.submit(request)
     }
 
     /// Returns the number of a connection, which differs from those on all event loops of this member.
@@ -218,6 +224,11 @@ package final class ReplicaClient {
         if ReadBatcher.owns(ticket) {
             context.status.counts.failedReadIndexes.add(1)
             for read in takeReads(ticket) { end(read.call, status) }
+            return
+        }
+        if status.isAny(of: .readOnly), let (request, call) = table.takeRequest(of: ticket),
+            relayClient?.retry(request, for: call, ticket: ticket) == true
+        {
             return
         }
         guard let (call, _, isProposal) = table.take(ticket) else { return }

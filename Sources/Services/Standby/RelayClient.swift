@@ -5,10 +5,12 @@
 //                                  \--(promoted meanwhile, or no longer relaying)--> replica
 //
 // The read index keeps a member that has restarted or lost its leader from relaying past a promotion.
+// In a rollback, the leader refuses a write during the hold and after the switch, and it then takes this path.
 
 internal import Calls
 internal import Etcd
 internal import Member
+internal import Raft
 internal import Storage
 
 /// Confined to an event loop; the requests keep their tickets, so `ReplicaClient` counts them and times them out.
@@ -17,6 +19,7 @@ final class RelayClient {
     private static let pendingMax = 4096
     /// The leader needs the history until it has attributed each revision.
     private static let compactionDelayMilliseconds: UInt64 = 3000
+    private static let holdPollMilliseconds: UInt64 = 10
 
     private let context: ServiceContext
     private let replicaClient: ReplicaClient
@@ -24,6 +27,8 @@ final class RelayClient {
     private let barrier: SourceBarrier
     private let deliver: (LoopMessage) -> Void
     private let pending: QueueShare
+    /// The requests that the leader has refused because of a rollback.
+    private var held: [(request: ReplicaRequest, call: any ServiceCall, ticket: CallTicket)] = []
 
     /// - Parameter deliver: handles a result as if it came from the replica.
     init(
@@ -41,7 +46,47 @@ final class RelayClient {
         guard body.sourceCall != nil, !body.isCompaction || !context.status.isOutOfSpace else {
             return nil
         }
-        return try context.relaysWrites() ? self : nil
+        return try context.relayingRecord() == nil ? nil : self
+    }
+
+    /// Takes over a request that the leader has refused as read-only; returns false if that refusal is final.
+    func retry(_ request: ReplicaRequest, for call: any ServiceCall, ticket: CallTicket) -> Bool {
+        #if SIMULATION
+            if StandbyBug.heldWriteFails.isPlanted { return false }
+        #endif
+        guard request.body.sourceCall != nil, let record = readableRecord,
+            record.relays || !record.phase.isReadOnly
+        else { return false }
+        if held.isEmpty { releaseLater() }
+        held.append((request, call, ticket))
+        return true
+    }
+
+    private var readableRecord: StandbyRecord? {
+        do throws(CallFailure) {
+            return try context.standbyRecord()
+        } catch {
+            return nil
+        }
+    }
+
+    private func releaseLater() {
+        context.environment.after(milliseconds: Self.holdPollMilliseconds) { [self] in
+            // `ReplicaClient` times their calls out.
+            held.removeAll { $0.request.expires <= context.environment.now }
+            guard !held.isEmpty else { return }
+            let term = context.status.appliedTerm.rawValue
+            guard let record = readableRecord, !record.holdsWrites(inTerm: term) else {
+                return releaseLater()
+            }
+            for (request, call, ticket) in exchange(&held, with: []) {
+                if record.relays {
+                    relay(request, for: call, ticket: ticket)
+                } else {
+                    replicaClient.sendToReplica(request, ticket)
+                }
+            }
+        }
     }
 
     func relay(_ request: ReplicaRequest, for call: any ServiceCall, ticket: CallTicket) {
@@ -53,7 +98,7 @@ final class RelayClient {
         let task = InternalCall { [self] status, response in
             pending.own -= 1
             guard status.code == .ok else { return deliver(.failure(ticket, status)) }
-            guard let response else { return context.environment.submit(request) }
+            guard let response else { return replicaClient.sendToReplica(request, ticket) }
             deliver(.response(ticket, response))
         }
         replicaClient.attempt(task) { () throws(CallFailure) in
@@ -68,7 +113,14 @@ final class RelayClient {
     ) throws(CallFailure) {
         let users = context.status.authMark
         var needsSourceState = request.body.isCompaction
-        try authorize(request) { _, _ in needsSourceState = true }
+        try authorize(request) { (lease, access) throws(RequestFailure) in
+            // A renewal must not wait for a standby that lags, so the keys that it knows have to do.
+            if request.body.isKeepAlive {
+                try checkKeys(ofLease: lease, by: access)
+            } else {
+                needsSourceState = true
+            }
+        }
         guard needsSourceState else {
             return try send(request, for: call, users: users, finishing: task)
         }
@@ -108,39 +160,42 @@ final class RelayClient {
         finishing task: InternalCall
     ) throws(CallFailure) {
         guard call.isOpen else { throw CallFailure(.canceled) }
-        guard let relay = context.relay, let (method, message) = request.body.sourceCall else {
-            return task.finish(.ok)
-        }
+        guard let relay = context.relay, let record = try context.relayingRecord(),
+            let (method, message) = request.body.sourceCall
+        else { return task.finish(.ok) }
+        try refuseLargeDeletion(request.body, memoryBytes: record.relay.memoryBytes)
         // The source gets what was authorized, not the client's bytes, which it might decode differently.
-        let bytes = message.encoded()
+        let (bytes, epoch) = (message.encoded(), record.epoch)
         try context.admit(call, bytes: 2 * bytes.count)
         relay(
             RelayRequest(
-                method: method, message: bytes, deadline: request.expires, users: users)
+                method: method, message: bytes, deadline: request.expires, users: users,
+                epoch: epoch)
         ) { [self] outcome in
             switch outcome {
-            case .notForwarded: task.finish(.ok)
-            case .usersChanged:
+            case .notTaken:
                 replicaClient.attempt(task) { () throws(CallFailure) in
                     try authorizeAndSend(request, for: call, finishing: task)
                 }
             case .failure(let status):
                 if status == EtcdError.compacted.status { compactLater(request) }
                 task.finish(status)
-            // A standby that lags must not make leases expire.
-            case .response(let fields, _, _) where method == .leaseKeepAlive:
-                respond(to: task, context.newestHeader, fields)
-            case .response(let fields, let revision, let epoch):
+            case .message(let message):
                 compactLater(request)
-                let charge = MemoryCharge(fields.count, to: context.memory.shared)
-                barrier.waiters.wait(for: revision, epoch: epoch, until: request.expires) {
-                    [self] outcome in
-                    defer { withExtendedLifetime(charge) {} }
-                    guard outcome == .applied else { return task.finish(EtcdError.timeout.status) }
-                    respond(to: task, context.header(revision: revision), fields)
-                }
+                respond(to: task, with: message, of: method, epoch: epoch, until: request.expires)
             }
         }
+    }
+
+    private func refuseLargeDeletion(_ body: ReplicaRequest.Body, memoryBytes: Int64)
+        throws(CallFailure)
+    {
+        let gauge = DeletionGauge(
+            MemoryBudget(limitBytes: memoryBytes > 0 ? Int(memoryBytes) : nil))
+        let fits = try context.reading { (keys, _) throws(StorageError) in
+            try gauge.admits(body, in: keys)
+        }
+        guard fits else { throw CallFailure(.requestTooLarge) }
     }
 
     /// Repeats a compaction on the standby, which would otherwise need more space than its source.
@@ -154,22 +209,47 @@ final class RelayClient {
         }
     }
 
-    private func respond(to task: InternalCall, _ header: ResponseHeader, _ fields: [UInt8]) {
-        var writer = ProtoWriter(capacity: header.fieldSize + fields.count)
-        writer.header(header)
-        writer.append(encoded: fields)
-        task.send(writer.take())
-        task.finish(.ok)
+    /// Sends the source's response with this member's header, once this member has the revision.
+    private func respond(
+        to task: InternalCall, with message: [UInt8], of method: Method, epoch: UInt64,
+        until deadline: Tick
+    ) {
+        let response: RelayedResponse
+        do throws(WireError) {
+            response = try RelayedResponse(message, to: method)
+        } catch {
+            return task.finish(EtcdError.timeoutConnectionLost.status)
+        }
+        func send(_ header: ResponseHeader) {
+            var writer = ProtoWriter(capacity: header.fieldSize + message.count)
+            writer.header(header)
+            task.send(response.fields.reduce(into: writer.take()) { $0 += message[$1] })
+            task.finish(.ok)
+        }
+        // A standby that lags must not make leases expire.
+        guard method != .leaseKeepAlive else { return send(context.newestHeader) }
+        let charge = MemoryCharge(message.count, to: context.memory.shared)
+        barrier.waiters.wait(for: response.header.revision, epoch: epoch, until: deadline) {
+            [context] outcome in
+            defer { withExtendedLifetime(charge) {} }
+            guard outcome == .applied else { return task.finish(EtcdError.timeout.status) }
+            send(context.header(revision: response.header.revision))
+        }
     }
 }
 
 extension ServiceContext {
-    /// Whether the published state is that of a standby that relays writes.
-    func relaysWrites() throws(CallFailure) -> Bool {
-        guard status.access == .readOnly, relay != nil else { return false }
-        return try reading { (reader, _) throws(StorageError) in
-            try StandbyRecord(storedOn: reader.connection).relays
+    func standbyRecord() throws(CallFailure) -> StandbyRecord {
+        try reading { (reader, _) throws(StorageError) in
+            try StandbyRecord(storedOn: reader.connection)
         }
+    }
+
+    /// The published record; nil unless this member relays writes.
+    func relayingRecord() throws(CallFailure) -> StandbyRecord? {
+        guard relay != nil else { return nil }
+        let record = try standbyRecord()
+        return record.relays ? record : nil
     }
 }
 

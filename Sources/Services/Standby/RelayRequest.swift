@@ -1,7 +1,6 @@
 // RelayRequest.swift: the messages between an event loop and its member's connection to a standby's source.
 // Belongs here: the values that cross threads. Never here: sending them (Standby/Relay/SourceRelay.swift).
 
-package import Calls
 package import Etcd
 package import Member
 
@@ -14,18 +13,11 @@ package struct RelayRequest: Sendable {
     package let deadline: Tick
     /// The users against which the request was authorized, or older ones; nil if it needs no permission.
     package let users: AuthMark?
-
-}
-
-package enum RelayOutcome: Sendable {
-    /// The source's response without its header, which had `revision`; `epoch` is the standby's at the time.
-    case response([UInt8], revision: Int64, epoch: UInt64)
-    case failure(RPCStatus)
-    /// The request has had no effect, because the cluster was promoted or has stopped relaying.
-    case notForwarded
-    /// The request has had no effect, and must be authorized again.
-    case usersChanged
+    /// The `StandbyRecord.epoch` in which it may be sent.
+    package let epoch: UInt64
 }
 
 /// Passes a request to the relay, and calls back exactly once, in a later turn of the calling loop.
-package typealias RelaySender = (RelayRequest, @escaping (RelayOutcome) -> Void) -> Void
+///
+/// The outcome is `notTaken` if the standby's state or its users have changed, so that the caller has to decide again.
+package typealias RelaySender = (RelayRequest, @escaping (RequestOutcome) -> Void) -> Void

@@ -8,7 +8,6 @@
 internal import Calls
 internal import Etcd
 internal import Member
-internal import Storage
 
 /// Confined to an event loop.
 final class SourceBarrier {
@@ -17,7 +16,9 @@ final class SourceBarrier {
     private static let pollMilliseconds: UInt64 = 5
     /// Below etcdctl's timeout of 5 s, so that its user sees the reason.
     private static let timeoutMilliseconds: UInt64 = 4000
-    private static let waitingMax = 10_000
+    /// How long reads wait for an earlier probe, so that a slow source does not delay them twice.
+    private static let overlapMilliseconds: UInt64 = 50
+    private static let waitingMax = 20_000
 
     private let context: ServiceContext
     private let replicaClient: ReplicaClient
@@ -25,6 +26,11 @@ final class SourceBarrier {
     /// The reads of the barrier in flight, and those that wait for the next one.
     private var current: [Read] = []
     private var next: [Read] = []
+    /// The reads of the open calls to the source, by number; never iterated.
+    private var probes: [UInt64: [Read]] = [:]
+    private var lastProbe: UInt64 = 0
+    private var probedCount = 0
+    private var hasOverlapTimer = false
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
         (self.context, self.replicaClient) = (context, replicaClient)
@@ -32,46 +38,67 @@ final class SourceBarrier {
     }
 
     func abandon() {
-        (current, next) = ([], [])
+        (current, next, probes, probedCount) = ([], [], [:], 0)
         waiters.abandon()
     }
 
     /// Runs a read that has its read index: at once on a primary, and after a barrier on a standby.
     func run(_ call: any ServiceCall, _ read: @escaping ReadPacer.Read) throws(CallFailure) {
         guard context.status.access != .readWrite else { return try read() }
-        guard next.count < Self.waitingMax else { throw CallFailure(.tooManyRequests) }
+        guard current.count + next.count + probedCount < Self.waitingMax else {
+            throw CallFailure(.tooManyRequests)
+        }
         next.append(
             (call, read, context.environment.now.advanced(milliseconds: Self.timeoutMilliseconds)))
         sendIfIdle()
     }
 
-    private func sendIfIdle() {
+    private func sendIfIdle(overlaps: Bool = false) {
         guard current.isEmpty, !next.isEmpty else { return }
+        guard overlaps || probes[lastProbe] == nil else {
+            guard !exchange(&hasOverlapTimer, with: true) else { return }
+            return context.environment.after(milliseconds: Self.overlapMilliseconds) { [self] in
+                hasOverlapTimer = false
+                sendIfIdle(overlaps: true)
+            }
+        }
         swap(&current, &next)
         do throws(CallFailure) {
-            try context.relaysWrites() ? askSource() : askLeader()
+            if let record = try context.relayingRecord() {
+                askSource(in: record.epoch)
+            } else {
+                askLeader()
+            }
         } catch {
             finish(error.status)
         }
     }
 
-    private func askSource() {
+    private func askSource(in epoch: UInt64) {
         let deadline = context.environment.now.advanced(
             milliseconds: context.limits.requestTimeoutMilliseconds)
-        let probe = RelayRequest(method: .range, message: [], deadline: deadline, users: nil)
-        context.relay?(probe) { [self] outcome in
+        let probe = RelayRequest(
+            method: .range, message: [], deadline: deadline, users: nil, epoch: epoch)
+        lastProbe += 1
+        probedCount += current.count
+        probes[lastProbe] = exchange(&current, with: [])
+        context.relay?(probe) { [self, lastProbe] outcome in
+            guard let reads = probes.removeValue(forKey: lastProbe) else { return }
+            probedCount -= reads.count
+            defer { sendIfIdle() }
             switch outcome {
-            case .notForwarded, .usersChanged: askLeader()
-            case .failure(let status): finish(status)
-            case .response(_, let revision, let epoch):
-                let reads = exchange(&current, with: [])
+            case .notTaken: next = reads + next
+            case .failure(let status): run(reads, unless: status)
+            case .message(let message):
+                guard let revision = ReceivedHeaderResponse(valid: message)?.header.revision else {
+                    return run(reads, unless: EtcdError.timeoutConnectionLost.status)
+                }
                 // After a promotion, the source's later revisions do not count.
                 waiters.wait(for: revision, epoch: epoch, until: deadline) { [self] outcome in
                     run(
                         reads,
                         unless: outcome == .missing ? EtcdError.timeoutAppliedIndex.status : nil)
                 }
-                sendIfIdle()
             }
         }
     }
@@ -95,9 +122,7 @@ final class SourceBarrier {
         guard let deadline = current.last?.deadline else { return }
         let record: StandbyRecord
         do throws(CallFailure) {
-            record = try context.reading { (reader, _) throws(StorageError) in
-                try StandbyRecord(storedOn: reader.connection)
-            }
+            record = try context.standbyRecord()
         } catch {
             return finish(error.status)
         }

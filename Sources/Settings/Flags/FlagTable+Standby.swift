@@ -27,17 +27,17 @@ package struct StandbySettings: Sendable, Equatable {
 }
 
 extension Configuration {
-    /// Why relaying would open the source to clients that it refuses itself; empty if it would not.
-    package var relayMisconfiguration: String {
+    /// Why relaying would open the source to clients that it refuses itself; nil if it would not.
+    package var relayMisconfiguration: String? {
         guard standby.isOn else { return "it lacks --martlet-standby-of" }
         guard !standby.certFile.isEmpty, standby.endpoints.contains(where: \.scheme.isSecure) else {
-            return ""
+            return nil
         }
         guard
             let open = clientListeners.first(where: {
                 !requiresClientCertificate || !$0.url.scheme.isSecure
             })
-        else { return "" }
+        else { return nil }
         return
             "it presents a certificate to the source, but \(open.url) requires none: use only https "
             + "client URLs, with --client-cert-auth and --trusted-ca-file"

@@ -5,12 +5,9 @@
 // Each page is read at the revision that the standby has then. Later events keep that page equal, so all keys are equal
 // once the last page is.
 
-internal import Calls
 internal import Etcd
 internal import Member
-internal import Services
 internal import Settings
-internal import Storage
 
 /// The recurring comparison, which continues across reconnections.
 final class Comparison {
@@ -42,7 +39,7 @@ final class Comparison {
     /// The seconds since the last comparison ended, under any leader.
     var age: Int64 {
         let age = store.host.second - store.record.comparedSecond
-        return age < 0 ? .max : age
+        return age < 0 || store.record.needsComparison ? .max : age
     }
 
     func restart() { (cursor, milliseconds) = ([0], 0) }
@@ -64,7 +61,8 @@ final class Comparison {
     func comparePage(with source: SourceClient) throws(StandbyFailure) -> Bool {
         guard let key = cursor else { return true }
         let start = store.host.now
-        let page = try Self.page(from: key, of: store)
+        let page = try store.page(
+            from: key, at: store.revision, keysMax: Self.keysPerPage, bytesMax: Self.bytesPerPage)
         let isCompared = try page.compare(with: source)
         let (end, duration) = (store.host.now, store.host.now.since(start))
         let pause = max(Self.pauseMillisecondsMin, duration)
@@ -75,75 +73,5 @@ final class Comparison {
         schedule.ran(for: milliseconds, until: end)
         try store.apply(.compared(second: store.host.second))
         return true
-    }
-
-    private static func page(from key: Bytes, of store: StandbyStore) throws(StandbyFailure)
-        -> KeyPage
-    {
-        try KeyPage(
-            from: key, at: store.revision, keysMax: keysPerPage, bytesMax: bytesPerPage, of: store)
-    }
-}
-
-/// The standby's keys in a range, at one revision.
-struct KeyPage {
-    private let start: Bytes
-    /// The first key after the page; nil if the page extends to the end of all keys.
-    let end: Bytes?
-    private let revision: Int64
-    private let keys: [WireKeyValue]
-    private let isSmall: Bool
-
-    /// Reads keys until one of the maximums is reached, or until `limit`.
-    init(
-        from start: Bytes, before limit: Bytes? = nil, at revision: Int64, keysMax: Int = .max,
-        bytesMax: Int = .max, of store: StandbyStore
-    ) throws(StandbyFailure) {
-        var (keys, bytes): ([WireKeyValue], Int) = ([], 0)
-        end = try store.read { (reader, _) throws(StorageError) -> Bytes? in
-            let cursor = try RangeCursor.make(
-                reader: reader, bounds: KeyBounds(key: start, rangeEnd: limit ?? [0]),
-                at: revision < store.revision ? revision : nil, values: .full)
-            defer { cursor.close() }
-            while try cursor.next() {
-                let key = Bytes(Array(cursor.key))
-                guard keys.count < keysMax, bytes < bytesMax else { return key }
-                let value = try cursor.withValue { Bytes(Array($0)) }
-                keys.append(WireKeyValue(key, cursor.record, value: value))
-                bytes += key.count + value.count
-            }
-            return limit
-        }
-        (self.start, self.revision, self.keys) = (start, revision, keys)
-        isSmall = 2 * bytes < store.options.budget.sourceMessageBytes
-    }
-
-    /// Returns false if the source has compacted the revision.
-    ///
-    /// - Throws: `diverged` if a key, its value, its revisions, its version or its lease differs.
-    func compare(with source: SourceClient) throws(StandbyFailure) -> Bool {
-        // etcd walks the whole range whatever the limit, so the range ends with the page.
-        let request = RangeRequest.with {
-            ($0.key, $0.rangeEnd, $0.limit) = (start, end ?? [0], Int64(keys.count + 1))
-            $0.revision = revision
-        }
-        do throws(StandbyFailure) {
-            let theirs: ReceivedRangeResponse = try source.range(request)
-            if theirs.kvs == keys { return true }
-        } catch .refused(let status) where status.isAny(of: .compacted) {
-            return false
-        } catch .tooLarge where isSmall {
-            // The source's page is far larger than the standby's.
-        }
-        throw .diverged("the source's keys at revision \(revision) differ from the standby's")
-    }
-}
-
-extension WireKeyValue {
-    init(_ key: Bytes, _ record: KeyRecord, value: Bytes) {
-        self = .with {
-            ($0.key, $0.value, $0.lease, $0.version) = (key, value, record.lease, record.version)
-            ($0.createRevision, $0.modRevision) = (record.createRevision, record.revision.main)
-        }
     }
 }

@@ -23,11 +23,11 @@ extension FollowSession {
                 "the source is itself a standby: promote that one, and then switch from it")
         }
         let status: SourceStatus = try source.call(.status)
-        guard !status.hasCorruptAlarm else {
+        guard !status.alarms.contains(where: { $0.alarm == .corrupt }) else {
             return task.refused(
                 "the source has a CORRUPT alarm, so the standby may have copied a corrupt member")
         }
-        task.warnings = limitWarnings(status)
+        task.warnings = try limitWarnings(status)
         if store.record.relays { return try checkEvidence(task) }
         comparison.restart(for: task)
         if task.request.action == .prepare { return try prepare(task, isFenced: phase == .demoted) }

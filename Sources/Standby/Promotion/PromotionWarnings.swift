@@ -7,7 +7,7 @@ internal import Member
 
 extension FollowSession {
     /// The limits of this cluster that are below what the source has accepted.
-    func limitWarnings(_ status: SourceStatus) -> [String] {
+    func limitWarnings(_ status: SourceStatus) throws(StandbyFailure) -> [String] {
         let (record, options) = (store.record, store.options)
         var warnings: [String] = []
         if record.writeBytesMax > options.requestBytesMax {
@@ -23,15 +23,13 @@ extension FollowSession {
                     + "\(options.operationsMax): raise --max-txn-ops.")
         }
         guard let ours = options.quotaBytes else { return warnings }
-        // etcd reports its quota in Status from 3.6 on.
-        switch status.quotaBytes > 0
-            ? status.quotaBytes : store.host.quotaBytes(at: source.endpoint)
-        {
-        case let theirs? where theirs > ours:
+        while quota(in: status) == .pending { try store.wait() }
+        switch quota(in: status) {
+        case .bytes(let theirs) where theirs > ours:
             warnings.append(
                 "The source has a quota of \(Units.size(theirs)), and this cluster has \(Units.size(ours)): raise "
                     + "--quota-backend-bytes.")
-        case nil:
+        case .unknown:
             warnings.append(
                 "The source does not report its quota: check that \(Units.size(ours)) is enough "
                     + "(--quota-backend-bytes)."

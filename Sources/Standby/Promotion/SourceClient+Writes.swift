@@ -19,7 +19,7 @@ extension SourceClient {
         guard header.revision - start <= EventStream.backlogRevisionsMax else {
             return try survivingWrite(after: start)
         }
-        let events = try EventStream(after: start, of: header.clusterID, from: self, for: store)
+        let events = EventStream(after: start, of: header.clusterID, from: self, for: store)
         do throws(StandbyFailure) {
             for revision in start + 1...header.revision {
                 let deadline = store.host.now.advanced(milliseconds: Self.eventMilliseconds)
@@ -28,8 +28,8 @@ extension SourceClient {
                     guard store.host.now < deadline else {
                         throw .failed("the watch does not send revision \(revision)")
                     }
-                    try store.pause(milliseconds: 0)
-                    changes = try events.next(within: 100, bytes: 1)
+                    changes = try events.next(bytes: 1)
+                    if changes.isEmpty { try store.wait() }
                 }
                 if changes.contains(where: \.record.isLive) { return revision }
                 // A sample from both ends bounds the cost of a large lease.

@@ -75,7 +75,7 @@ final class Attribution {
 
     /// Takes the reports that have arrived.
     func takeReports() throws(StandbyFailure) {
-        let reports = store.status.relayReports.take()
+        let reports = store.status.relay.takeReports()
         guard !reports.isEmpty || members.isEmpty else { return }
         try readMembers()
         for report in reports {
@@ -100,9 +100,7 @@ final class Attribution {
     }
 
     func readMembers() throws(StandbyFailure) {
-        let current = try store.read { (keys, _) throws(StorageError) in
-            try MemberTable(connection: keys.connection).all()
-        }
+        let current = try store.members()
         // The last writes of a removed member have an unknown outcome.
         for former in members where !current.contains(where: { $0.id == former.id }) {
             (heard[former.id], uncertain) = (nil, (now, former.id))
@@ -136,6 +134,8 @@ final class Attribution {
             (checked, claimed) = (end, claimed.filter { $0 > end })
         }
         if direct != store.record.relay.directWrites { try store.apply(.directWrites(direct)) }
+        // The calls above apply events while they wait.
+        if isHeld, store.revision > checked { try judge(with: source, isHeld: true) }
     }
 
     private func lastDirectRevision(through end: Int64, _ source: SourceClient)

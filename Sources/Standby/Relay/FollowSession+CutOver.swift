@@ -43,6 +43,8 @@ extension FollowSession {
                     + "upgrade it to 3.5 first")
         }
         try users.synchronize(confirms: true)
+        try source.grantWitness()
+        if let reason = try source.findSeparateCluster() { return task.refused(reason) }
         return task.succeeded
     }
 
@@ -53,8 +55,8 @@ extension FollowSession {
             while comparison.isRunning { try step() }
         }
         _ = try catchUp()
-        try users.synchronize(confirms: true, meanwhile: keepUp)
-        let (time, all) = (now, try leases.synchronize(readsAll: true, meanwhile: keepUp))
+        try users.synchronize(confirms: true)
+        let (time, all) = (now, try leases.synchronize(readsAll: true))
         // The members' next reports cover the renewals and revisions up to now.
         let end = now.advanced(milliseconds: RelayLedger.reportMilliseconds * 3 / 2)
         while now < end { try step() }
@@ -134,6 +136,11 @@ extension FollowSession {
 
     /// Holds all writes, and returns the change that promotes the standby or releases them to the source.
     func cutOver(_ task: StandbyTask) throws(StandbyFailure) -> StandbyCommand.Change {
+        guard !store.record.needsComparison else {
+            return task.refused(
+                "the standby has just reconnected, and has to compare its keys: run the command again"
+            )
+        }
         _ = try catchUp()
         let start = now
         try store.apply(.hold(task: task.number))
@@ -142,9 +149,9 @@ extension FollowSession {
             (task.refusal, task.retrySeconds) = try checkUnderHold(task) ?? ("", 0)
             task.heldMilliseconds = now.since(start)
             return .finishTask(task)
-        } catch .interrupted {
-            throw .interrupted
         } catch {
+            let error = store.cause(of: error)
+            guard error != .interrupted else { throw error }
             // The writes must not stay held while another endpoint is tried.
             var task = task
             task.retrySeconds = 1

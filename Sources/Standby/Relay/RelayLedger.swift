@@ -3,6 +3,7 @@
 
 internal import Etcd
 internal import Member
+internal import Services
 
 struct RelayLedger {
     static let reportMilliseconds: UInt64 = 1000

@@ -1,72 +1,100 @@
 // SourceLink.swift: one member's connection to the source for relayed requests, with its login.
-// Belongs here: when the connection may be used. Never here: clients' requests and reconnecting (SourceRelay.swift).
+// Belongs here: when the connection may be used. Never here: choosing one (SourceLinks.swift), clients' requests.
 
-package import Calls
-package import Etcd
+internal import Calls
+internal import Etcd
 internal import Member
 internal import Settings
 
-/// How a call to the source has ended.
-package enum RelayReply {
-    case response([UInt8])
-    case refused(RPCStatus)
-    /// The source certainly has not processed the call, because it is closing the connection.
-    case notTaken
-    /// The source has executed the call, and its response is too large to keep.
-    case tooLarge
-}
+/// What a connection must find, by the standby's own state.
+struct ExpectedSource {
+    /// What shows that a cluster with the right ID is the one that the leader follows.
+    enum Proof {
+        case witness
+        case newestChange(KeyPage)
+    }
 
-/// A connection with concurrent calls, each with one request and one response; nothing blocks for a response.
-package protocol RelayConnection: AnyObject {
-    func send(_ number: UInt64, _ method: Method, _ request: [UInt8], token: String)
-    /// Returns the calls that have ended; after a failure, the outcome of all others is unknown.
-    func receive() throws(StandbyFailure) -> [(number: UInt64, reply: RelayReply)]
+    let clusterID: UInt64
+    let witness: Int64
+    /// The minimum Raft term and revision.
+    let term: UInt64
+    let revision: Int64
+    let hasUsers: Bool
+    let proof: () throws(StandbyFailure) -> Proof
 }
 
 /// Proves continually that its connection leads to the standby's source, and that this has a quorum.
 final class SourceLink {
-    /// What the link needs to know of the standby.
-    struct Local {
-        let clusterID: UInt64
-        let revision: Int64
-        let hasUsers: Bool
+    enum State: Equatable {
+        case proving, proven
+        /// It takes no further call, although its open ones may still succeed.
+        case retired(StandbyFailure)
+        case closed(StandbyFailure)
     }
 
-    private static let heartbeatMilliseconds: UInt64 = 500
-    /// Longer than an election of etcd, and shorter than the time for which a request waits for a connection.
-    private static let retirementMilliseconds: UInt64 = 3000
-    /// By then, the clients of all calls that were sent before the retirement have timed out.
-    private static let unconfirmedMillisecondsMax: UInt64 = 10_000
+    private enum OwnCall {
+        case login
+        case heartbeat(term: UInt64, revision: Int64)
+        case proof(ExpectedSource.Proof)
+    }
+
+    /// The bounds of the time for which a heartbeat may be open before other members are dialed.
+    private static let patienceMilliseconds: ClosedRange<UInt64> = 1000...7000
     private static let loginMilliseconds: UInt64 = 5000
-    /// The number of the link's own call, of which one at most is open.
-    private static let ownNumber: UInt64 = 0
+    private static let statusMilliseconds: UInt64 = 1000
+    private static let (ownNumber, statusNumber): (UInt64, UInt64) = (0, 1)
+    static let firstClientNumber: UInt64 = 2
+    static let silence = StandbyFailure.disconnected(
+        "no response: the member hangs, or has no quorum")
 
     let endpoint: EndpointURL
-    private let connection: any RelayConnection
-    private let loginRequest: [UInt8]?
+    let witness: Int64
+    private(set) var state = State.proving
+    /// Whether the source has compacted the proof; no write is sent until the standby has followed it.
+    private(set) var lacksProof = false
+    private var isProofDue = false
     private(set) var token = ""
+    /// The last heartbeat that has succeeded.
+    private(set) var heartbeat: (sent: Tick, revision: Int64)?
+    /// The duration of the slowest recent heartbeat, which shrinks with each faster one.
+    private(set) var slowestMilliseconds: UInt64 = 0
+    private(set) var status: SourceStatus?
+    private let connection: any SourceConnection
+    private let loginRequest: [UInt8]?
     private var needsLogin: Bool
     private var lastLogin: Tick
-    /// The source's revision at the last heartbeat; nil before the first.
-    private(set) var sourceRevision: Int64?
-    /// Why the link takes no further call, although its open ones may still succeed; nil while it does.
-    private(set) var retirement: String?
-    /// The open own call, with the standby's revision when it was sent.
-    private var own: (method: Method, revision: Int64)?
+    private var own: (call: OwnCall, sent: Tick)?
+    private var unconfirmedSince: Tick?
     private var nextHeartbeat: Tick
-    private var confirmed: Tick
+    /// Nil while a request for the status is open.
+    private var nextStatus: Tick?
 
     init(
-        _ connection: any RelayConnection, to endpoint: EndpointURL, _ settings: StandbySettings,
+        _ connection: any SourceConnection, to endpoint: EndpointURL, witness: Int64,
+        _ settings: StandbySettings,
         now: Tick
     ) {
-        (self.connection, self.endpoint, loginRequest) = (
-            connection, endpoint, settings.loginRequest
-        )
-        (needsLogin, lastLogin, nextHeartbeat, confirmed) = (loginRequest != nil, now, now, now)
+        (self.connection, self.endpoint, self.witness) = (connection, endpoint, witness)
+        loginRequest = settings.loginRequest
+        (needsLogin, lastLogin, nextHeartbeat, nextStatus) = (loginRequest != nil, now, now, now)
     }
 
-    var isReady: Bool { sourceRevision != nil && !needsLogin }
+    var failure: StandbyFailure? {
+        switch state {
+        case .proving, .proven: nil
+        case .retired(let failure), .closed(let failure): failure
+        }
+    }
+
+    var isReady: Bool { state == .proven && !needsLogin }
+
+    /// Whether a heartbeat takes much longer than the last ones did.
+    func isOverdue(at now: Tick) -> Bool {
+        let bounds = Self.patienceMilliseconds
+        let patience = min(
+            max(3 * slowestMilliseconds, bounds.lowerBound), bounds.upperBound)
+        return now.since(unconfirmedSince ?? now) >= patience
+    }
 
     func send(_ number: UInt64, _ method: Method, _ request: [UInt8]) {
         connection.send(number, method, request, token: token)
@@ -79,66 +107,119 @@ final class SourceLink {
         return true
     }
 
-    /// Returns the clients' calls that have ended.
-    func receive(_ local: Local, now: Tick) throws(StandbyFailure) -> [(
-        number: UInt64, reply: RelayReply
-    )] {
-        var replies = try connection.receive()
-        for case (_, .notTaken) in replies { retirement = "the member is shutting down" }
-        if let index = replies.firstIndex(where: { $0.number == Self.ownNumber }) {
-            do throws(StandbyFailure) {
-                try take(replies.remove(at: index).reply, clusterID: local.clusterID, now: now)
-            } catch {
-                retirement = "\(error)"
+    func retire(_ reason: StandbyFailure, now: Tick) {
+        if failure == nil {
+            (state, unconfirmedSince) = (.retired(reason), unconfirmedSince ?? now)
+        }
+    }
+
+    /// Makes the link's own calls, and returns the clients' calls that have ended.
+    func step(_ expected: ExpectedSource, now: Tick) -> [(number: UInt64, outcome: RequestOutcome)]
+    {
+        var replies: [(number: UInt64, outcome: RequestOutcome)] = []
+        do throws(StandbyFailure) {
+            replies = try connection.receive()
+        } catch {
+            state = .closed(error)
+        }
+        do throws(StandbyFailure) {
+            if failure == nil { try advance(replies, expected, now: now) }
+        } catch {
+            retire(error, now: now)
+        }
+        if now.since(unconfirmedSince ?? now) >= Heartbeat.silenceMillisecondsMax {
+            state = .closed(failure ?? Self.silence)
+        }
+        return replies.filter { $0.number >= Self.firstClientNumber }
+    }
+
+    private func advance(
+        _ replies: [(number: UInt64, outcome: RequestOutcome)], _ expected: ExpectedSource,
+        now: Tick
+    ) throws(StandbyFailure) {
+        guard witness == expected.witness else { throw .interrupted }
+        for (number, outcome) in replies {
+            if case .notTaken = outcome { _ = try outcome.get() }
+            if number == Self.ownNumber {
+                try take(outcome, clusterID: expected.clusterID, now: now)
             }
-        }
-        if now.since(confirmed) >= Self.retirementMilliseconds {
-            retirement = retirement ?? "no response within 3 s: the member hangs, or has no quorum"
-        }
-        if let retirement, replies.isEmpty, now.since(confirmed) >= Self.unconfirmedMillisecondsMax
-        {
-            throw .failed(retirement)
+            guard number == Self.statusNumber else { continue }
+            nextStatus = now.advanced(milliseconds: Self.statusMilliseconds)
+            if case .message = outcome { status = try outcome.decoded() as SourceStatus }
         }
         // Only a login shows that the source has disabled authentication, because it then ignores tokens.
-        if !local.hasUsers, !token.isEmpty, now.since(lastLogin) >= Self.loginMilliseconds {
+        if !expected.hasUsers, !token.isEmpty, now.since(lastLogin) >= Self.loginMilliseconds {
             needsLogin = true
         }
-        if own == nil, retirement == nil { sendOwnCall(at: local.revision, now: now) }
-        return replies
+        if isReady, let due = nextStatus, now >= due {
+            nextStatus = nil
+            send(Self.statusNumber, .status, [])
+        }
+        if own == nil, let call = try beginOwnCall(expected, now: now) {
+            (own, unconfirmedSince) = ((call, now), unconfirmedSince ?? now)
+        }
     }
 
-    private func sendOwnCall(at revision: Int64, now: Tick) {
+    private func beginOwnCall(_ expected: ExpectedSource, now: Tick) throws(StandbyFailure)
+        -> OwnCall?
+    {
         if needsLogin, let loginRequest {
-            (own, lastLogin) = ((.authenticate, revision), now)
+            lastLogin = now
             connection.send(Self.ownNumber, .authenticate, loginRequest, token: "")
-        } else if now >= nextHeartbeat {
-            (own, nextHeartbeat) = (
-                (.range, revision), now.advanced(milliseconds: Self.heartbeatMilliseconds)
-            )
-            send(Self.ownNumber, .range, SourceClient.probe)
+            return .login
+        }
+        if exchange(&isProofDue, with: false) {
+            let proof = try expected.proof()
+            switch proof {
+            case .witness:
+                send(
+                    Self.ownNumber, .leaseTimeToLive,
+                    LeaseTimeToLiveRequest.with { $0.id = witness }.encoded())
+            case .newestChange(let page): send(Self.ownNumber, .range, page.request.encoded())
+            }
+            return .proof(proof)
+        }
+        guard now >= nextHeartbeat else { return nil }
+        nextHeartbeat = now.advanced(milliseconds: Heartbeat.intervalMilliseconds)
+        send(Self.ownNumber, .range, Heartbeat.request)
+        return .heartbeat(term: expected.term, revision: expected.revision)
+    }
+
+    private func take(_ outcome: RequestOutcome, clusterID: UInt64, now: Tick)
+        throws(StandbyFailure)
+    {
+        guard let (call, sent) = own.take() else { return }
+        switch (call, outcome) {
+        case (.login, .failure(let status)) where status.isAny(of: .authNotEnabled):
+            (token, needsLogin) = ("", false)
+        case (.login, _): (token, needsLogin) = ((try outcome.decoded() as LoginToken).token, false)
+        case (.heartbeat, .failure(let status)) where state == .proven:
+            _ = renew(token, after: status)
+        case (.heartbeat(let term, let revision), _):
+            let header = (try outcome.decoded() as ReceivedHeaderResponse).header
+            guard header.clusterID == clusterID, header.revision >= revision,
+                header.raftTerm >= term || state == .proven
+            else { throw .diverged("the endpoint leads to another cluster, or to a restored one") }
+            (heartbeat, unconfirmedSince) = ((sent, header.revision), nil)
+            slowestMilliseconds = max(now.since(sent), slowestMilliseconds * 3 / 4)
+            isProofDue = state == .proving || lacksProof
+        case (.proof, .failure(let status)) where status.isAny(of: .compacted):
+            (state, lacksProof, unconfirmedSince) = (.proven, true, nil)
+        case (.proof(let proof), _):
+            guard try Self.holds(proof, by: outcome) else {
+                throw .diverged(SourceClient.separateCluster)
+            }
+            (state, lacksProof, unconfirmedSince) = (.proven, false, nil)
         }
     }
 
-    /// Whether a new link would probably repeat a login that has failed.
-    var hasFailedLogin: Bool { needsLogin && own == nil }
-
-    private func take(_ reply: RelayReply, clusterID: UInt64, now: Tick) throws(StandbyFailure) {
-        guard let (method, revision) = own.take() else { return }
-        switch (method, reply) {
-        case (.authenticate, .response(let message)):
-            (token, needsLogin) = ((try SourceClient.decode(message) as LoginToken).token, false)
-        case (.authenticate, .refused(let status)) where status.isAny(of: .authNotEnabled):
-            (token, needsLogin) = ("", false)
-        case (_, .response(let message)):
-            let header = (try SourceClient.decode(message) as ReceivedHeaderResponse).header
-            guard header.clusterID == clusterID, header.revision >= revision else {
-                throw .failed("the endpoint leads to another cluster, or to a restored one")
-            }
-            (sourceRevision, confirmed) = (header.revision, now)
-        case (.range, .refused(let status)) where sourceRevision != nil:
-            _ = renew(token, after: status)
-        case (_, .refused(let status)): throw .refused(status)
-        case (_, .notTaken), (_, .tooLarge): break
+    private static func holds(_ proof: ExpectedSource.Proof, by outcome: RequestOutcome)
+        throws(StandbyFailure) -> Bool
+    {
+        guard case .newestChange(let page) = proof else {
+            return (try outcome.decoded() as SourceLease).granted > 0
         }
+        _ = try outcome.get()
+        return page.matches(outcome)
     }
 }

@@ -20,22 +20,21 @@ package protocol RelayHost: AnyObject {
     /// The wall clock, in seconds since 1970.
     var second: Int64 { get }
     /// Starts to connect; the connection reports a failure like any later one.
-    func connect(to endpoint: EndpointURL) -> any RelayConnection
+    func connect(to endpoint: EndpointURL) -> any SourceConnection
     /// Passes a request to the replica, without waiting for the outcome.
     func submit(_ request: ReplicaRequest.Body)
 }
 
 /// Runs on every member of a standby; confined to one thread.
 package final class SourceRelay {
-    package typealias Call = (request: RelayRequest, done: (RelayOutcome) -> Void)
+    package typealias Call = (request: RelayRequest, done: (RequestOutcome) -> Void)
 
     private struct Pending {
         let call: Call
         let queued: Tick
         var hasRenewedLogin = false
-        /// The standby's revision and epoch, and the link's token, when the call was sent.
-        var sent = (revision: Int64(0), epoch: UInt64(0), token: "")
-        /// A link lives while it is the current one, or has an open call.
+        /// The standby's revision and the link's token when the call was sent.
+        var sent = (revision: Int64(0), token: "")
         var link: SourceLink?
 
         var method: Method { call.request.method }
@@ -44,9 +43,10 @@ package final class SourceRelay {
         var isWrite: Bool { !method.isRepeatable && method != .compact }
     }
 
-    /// How long a request waits for a connection; below etcdctl's timeout of 5 s, so that its user sees the reason.
-    private static let queuedMillisecondsMax: UInt64 = 4000
-
+    /// How long a member must have reached the source to volunteer, and its leader not; a common outage begins and ends
+    /// at slightly different times for each.
+    private static let takeoverMilliseconds: (reached: UInt64, unreached: UInt64) = (1500, 700)
+    private static let transferPauseMilliseconds: UInt64 = 2000
     /// The lag at which writes wait, because they would probably time out after the source has executed them.
     private static let lagMillisecondsMax: UInt64 = 2000
     private static let lagCountMax = 1000
@@ -62,16 +62,12 @@ package final class SourceRelay {
     private var queue: [Pending] = []
     /// The calls that the source has got, by number.
     private var open: [UInt64: Pending] = [:]
-    private var lastNumber: UInt64 = 0
-    private var link: SourceLink?
-    /// Links that take no further call.
-    private var retired: [SourceLink] = []
-    private var linkFailure = ""
+    private var nextNumber = SourceLink.firstClientNumber
+    private var links: SourceLinks
     /// The revisions of the link's heartbeats that the standby lacks, oldest first.
     private var lag: [(revision: Int64, since: Tick)] = []
-    private var endpointIndex = 0
-    private var failureCount = 0
-    private var nextAttempt = Tick(milliseconds: 0)
+    private var assessment = RelayAssessment()
+    private var nextTransfer = Tick(milliseconds: 0)
     private var ledger: RelayLedger
     /// Counts the requests that were sent, and the writes among them whose outcome is unknown.
     package private(set) var counts: (sent: UInt64, unknown: UInt64) = (0, 0)
@@ -82,22 +78,14 @@ package final class SourceRelay {
     ) {
         (self.options, self.member, self.status, self.host) = (options, member, status, host)
         (reader, ledger) = (LoopStore(pages: pages) { _ in }, RelayLedger(now: host.now))
+        links = SourceLinks(options.settings, host: host)
     }
 
     /// Whether steps are needed even without new requests or responses.
-    package var isActive: Bool { record.relays || !open.isEmpty }
+    package var isActive: Bool { needsLink || !open.isEmpty }
 
-    /// Whether this member would relay a write now, and why not, if it should.
-    package var state: (isReady: Bool, failure: String) {
-        guard record.relays else { return (false, "") }
-        let reason = obstacle(to: .put)
-        return (reason == nil, reason ?? "")
-    }
-
-    /// Whether not even a lease renewal can be relayed, so that clients should use another member.
-    package var isCutOff: Bool {
-        record.relays && obstacle(to: .leaseKeepAlive)?.isEmpty == false
-    }
+    /// In a rollback, every member connects before the switch.
+    private var needsLink: Bool { record.relays || record.rollback.isVerified }
 
     /// Does all that is possible without waiting for the source.
     package func step(adding calls: [Call]) {
@@ -110,12 +98,46 @@ package final class SourceRelay {
         }
         receive()
         queue = exchange(&queue, with: []).filter { !dispatch($0) }
-        guard record.relays else {
-            if open.isEmpty { (link, lag) = (nil, []) }
+        publishCondition()
+        guard needsLink else {
+            if open.isEmpty { (links, lag) = (SourceLinks(options.settings, host: host), []) }
             return ledger.clear()
         }
         report()
-        if link == nil, host.now >= nextAttempt { connect() }
+        giveWayIfCutOff()
+    }
+
+    private func publishCondition() {
+        guard record.relay.isOn else {
+            return (status.relay.condition, assessment) = (RelayCondition(), .init())
+        }
+        let former = status.relay.condition
+        var condition = assessment.condition(
+            with: obstacle(to: .put), mayMissEvents: !links.period.isConnected || isLagging,
+            now: host.now)
+        if let link = links.ready, let heartbeat = link.heartbeat {
+            condition.contact = RelayCondition.Contact(link.endpoint, sent: heartbeat.sent)
+        }
+        if record.relays {
+            condition.sourceAlarms = links.current?.status?.alarms ?? former.sourceAlarms
+            condition.sourceBytes = links.current?.status?.databaseBytes ?? former.sourceBytes
+        }
+        status.relay.condition = condition
+    }
+
+    /// Only the leader applies events, so one without a route to the source stops the writes of all members.
+    private func giveWayIfCutOff() {
+        #if SIMULATION
+            if StandbyBug.cutOffLeaderStays.isPlanted { return }
+        #endif
+        guard record.relays, status.leader == member, !links.period.isConnected,
+            host.now >= nextTransfer,
+            let volunteer = status.relay.volunteer, volunteer.member != member,
+            volunteer.reported.since(links.period.since) >= Self.takeoverMilliseconds.unreached,
+            host.now.since(volunteer.reported) <= RelayLedger.reportMilliseconds
+        else { return }
+        nextTransfer = host.now.advanced(milliseconds: Self.transferPauseMilliseconds)
+        host.submit(.moveLeader(to: volunteer.member))
     }
 
     private func reload() -> Bool {
@@ -138,7 +160,7 @@ package final class SourceRelay {
                 return false
             }
         #endif
-        return record.holdsWrites(inTerm: read?.term.rawValue ?? 0)
+        return record.relays && record.holdsWrites(inTerm: read?.term.rawValue ?? 0)
     }
 
     private func report() {
@@ -154,126 +176,148 @@ package final class SourceRelay {
             return
         }
         report.member = member.rawValue
+        report.witness = links.ready?.witness ?? 0
+        report.reachesSource =
+            links.period.isConnected && options.misconfiguration == nil
+            && host.now.since(links.period.since) >= Self.takeoverMilliseconds.reached
         host.submit(.control(.standby(.with { ($0.action, $0.report) = (.report, report) })))
     }
 
     // MARK: sending
 
-    /// Why a call cannot be sent now; empty while a connection is being made, and nil if it can.
-    private func obstacle(to method: Method) -> String? {
-        guard method == .range || options.misconfiguration.isEmpty else {
-            return options.misconfiguration
-        }
-        let age = RelayRecord.usersAgeSecondsMax
-        guard method == .range || abs(host.second - record.usersSecond) <= age else {
-            return
-                "its copy of the source's users is over \(age) s old, or its clock differs from its leader's"
-        }
-        guard let link, link.isReady else { return linkFailure }
-        guard method != .range else { return nil }
-        guard link.token.isEmpty || status.authMark.isEnabled else {
-            return "the source requires a login, and its users are not copied yet"
-        }
-        // Leases must not expire while the standby is behind.
-        guard !method.isRepeatable else { return nil }
-        guard !status.isOutOfSpace else { return "the standby has a NOSPACE alarm" }
-        guard let oldest = lag.first, host.now.since(oldest.since) >= Self.lagMillisecondsMax else {
-            return nil
-        }
-        return "the standby lags behind it"
+    private var isLagging: Bool {
+        host.now.since(lag.first?.since ?? host.now) >= Self.lagMillisecondsMax
+            + (links.current?.slowestMilliseconds ?? 0)
     }
 
-    private func refusal(_ reason: String, code: GRPCCode = .unavailable) -> RelayOutcome {
-        let text = reason.isEmpty ? "no response" : reason
-        return .failure(
-            RPCStatus(code, "etcdserver: this standby cannot forward to its source: \(text)"))
+    /// Why a call cannot be sent now; nil if it can.
+    private func obstacle(to method: Method) -> RelayObstacle? {
+        if method != .range, let reason = options.misconfiguration { return .misconfigured(reason) }
+        guard record.relays else { return .notFollowing }
+        guard let link = links.ready else { return .unreachable(links.failureText) }
+        guard method != .range else { return nil }
+        let hasUsers = status.authMark.isEnabled
+        // Where the source would check no permission, the copy of its users does not matter.
+        if method == .leaseKeepAlive,
+            !hasUsers && link.token.isEmpty || link.status?.renewsWithoutPermission == true
+        {
+            return nil
+        }
+        guard abs(host.second - record.usersSecond) <= RelayRecord.usersAgeSecondsMax else {
+            return .oldUsers
+        }
+        guard link.token.isEmpty || hasUsers else { return .missingUsers }
+        // Leases must not expire while the standby is behind.
+        guard !method.isRepeatable else { return nil }
+        return status.isOutOfSpace ? .noSpace : isLagging || link.lacksProof ? .lag : nil
+    }
+
+    private func refusal(_ reason: String, code: GRPCCode = .unavailable) -> RequestOutcome {
+        .failure(
+            RPCStatus(code, "etcdserver: this standby cannot forward to its source: \(reason)"))
     }
 
     /// Returns false if the call has to stay in the queue.
     private func dispatch(_ pending: Pending) -> Bool {
         let (call, now) = (pending.call, host.now)
-        if !record.relays {
-            call.done(.notForwarded)
+        if !record.relays || record.epoch != call.request.epoch {
+            call.done(.notTaken)
         } else if now >= call.request.deadline {
             call.done(.failure(EtcdError.timeout.status))
         } else if !pending.isProbe, isHolding {
             return false
-        } else if let reason = obstacle(to: pending.method) {
-            let isPermanent = !pending.isProbe && !options.misconfiguration.isEmpty
-            guard isPermanent || now.since(pending.queued) >= Self.queuedMillisecondsMax else {
-                return false
-            }
-            call.done(refusal(reason, code: isPermanent ? .failedPrecondition : .unavailable))
+        } else if let obstacle = obstacle(to: pending.method) {
+            let isPermanent = if case .misconfigured = obstacle { true } else { false }
+            // The refusal comes just before the deadline, so that the client sees its reason.
+            let patience = call.request.deadline.since(pending.queued) / 8 * 7
+            guard isPermanent || now.since(pending.queued) >= patience else { return false }
+            call.done(
+                refusal("\(obstacle)", code: isPermanent ? .failedPrecondition : .unavailable))
         } else if let users = call.request.users, users != status.authMark {
-            call.done(.usersChanged)
-        } else if let link {
+            call.done(.notTaken)
+        } else if let link = links.ready {
             var pending = pending
-            (pending.link, pending.sent) = (link, (status.revision, record.epoch, link.token))
-            lastNumber += 1
-            open[lastNumber] = pending
+            (pending.link, pending.sent) = (link, (status.revision, link.token))
+            open[nextNumber] = pending
             if !pending.isProbe { counts.sent += 1 }
             link.send(
-                lastNumber, pending.method,
-                pending.isProbe ? SourceClient.probe : call.request.message)
+                nextNumber, pending.method,
+                pending.isProbe ? Heartbeat.request : call.request.message)
+            nextNumber += 1
         }
         return true
     }
 
     // MARK: receiving
 
+    private var expected: ExpectedSource {
+        let isRollback = record.rollback.isActive
+        return ExpectedSource(
+            clusterID: isRollback ? record.rollback.clusterID : record.sourceClusterID,
+            witness: record.witness.lease,
+            term: isRollback ? 0 : record.sourceTerm, revision: isRollback ? 0 : status.revision,
+            hasUsers: status.authMark.isEnabled, proof: proof)
+    }
+
+    private func proof() throws(StandbyFailure) -> ExpectedSource.Proof {
+        do throws(StorageError) {
+            return try reader.read { (keys, view) throws(StorageError) in
+                guard !record.needsWitness else { return .witness }
+                let key = try (keys.newestPuts() + keys.lastChanges(count: 1)).first?.key ?? [0]
+                return .newestChange(try KeyPage(of: key, at: view.revision, keys, view))
+            }
+        } catch {
+            throw .failed("the standby cannot read its database: \(error)")
+        }
+    }
+
     private func receive() {
-        let local = SourceLink.Local(
-            clusterID: record.sourceClusterID, revision: status.revision,
-            hasUsers: status.authMark.isEnabled)
-        for link in retired + [link].compactMap({ $0 }) {
-            do throws(StandbyFailure) {
-                for (number, reply) in try link.receive(local, now: host.now) {
-                    if let pending = open.removeValue(forKey: number) {
-                        take(reply, to: pending, link)
-                    }
+        let (expected, former) = (expected, links.all)
+        for link in former {
+            for (number, outcome) in link.step(expected, now: host.now) {
+                if let pending = open.removeValue(forKey: number) {
+                    take(outcome, of: pending, link)
                 }
-                if let reason = link.retirement, link === self.link { retire(link, reason) }
-            } catch {
-                if link === self.link { retire(link, "\(error)") }
-                abandonCalls(on: link, repeatableOnly: false)
             }
         }
-        retired.removeAll { link in !open.values.contains { $0.link === link } }
-        if link?.isReady == true { (failureCount, linkFailure) = (0, "") }
-        lag.removeAll { $0.revision <= local.revision }
-        guard let revision = link?.sourceRevision, revision > lag.last?.revision ?? local.revision,
-            lag.count < Self.lagCountMax
+        links.update(
+            needsLink ? SourceEndpoints.all(options.settings, record) : [],
+            witness: expected.witness
+        ) {
+            link in open.values.contains { $0.link === link }
+        }
+        for link in former where link.failure != nil { abandonCalls(on: link) }
+        let local = status.revision
+        lag.removeAll { $0.revision <= local }
+        guard record.relays, let revision = links.current?.heartbeat?.revision,
+            revision > lag.last?.revision ?? local, lag.count < Self.lagCountMax
         else { return }
         lag.append((revision, host.now))
     }
 
-    private func take(_ reply: RelayReply, to pending: Pending, _ link: SourceLink) {
+    private func take(_ outcome: RequestOutcome, of pending: Pending, _ link: SourceLink) {
         var pending = pending
         pending.link = nil
-        switch reply {
-        case .response(let message):
+        switch outcome {
+        case .message(let message):
             do throws(WireError) {
-                let response = try RelayedResponse(message, to: pending.method)
-                ledger.add(response)
-                pending.call.done(
-                    .response(
-                        response.fields, revision: response.header.revision,
-                        epoch: pending.sent.epoch))
+                ledger.add(try RelayedResponse(message, to: pending.method))
+                pending.call.done(outcome)
             } catch {
                 giveUp(pending, EtcdError.timeoutConnectionLost.status)
             }
         case .notTaken: queue.append(pending)
-        case .tooLarge:
+        case .failure(RPCStatus.oversized):
             let error = pending.method.isRepeatable ? EtcdError.responseTooLarge : .responseDropped
             giveUp(pending, error.status)
-        case .refused(let status) where link.renew(pending.sent.token, after: status):
+        case .failure(let status) where link.renew(pending.sent.token, after: status):
             // The source checks a token before it executes anything. The client's own token is not at fault.
             guard !exchange(&pending.hasRenewedLogin, with: true) else {
                 return pending.call.done(refusal(status.message))
             }
             queue.append(pending)
-        case .refused(let status) where status.isFinal: pending.call.done(.failure(status))
-        case .refused(let status):
+        case .failure(let status) where status.isFinal: pending.call.done(outcome)
+        case .failure(let status):
             // Go's client repeats even a write after a server's DeadlineExceeded or Canceled.
             let isContext = [.deadlineExceeded, .cancelled].contains(status.code)
             giveUp(pending, isContext ? EtcdError.timeout.status : status)
@@ -286,36 +330,17 @@ package final class SourceRelay {
         pending.call.done(.failure(status))
     }
 
-    // MARK: connecting
-
-    private func connect() {
-        let endpoints = SourceEndpoints.all(options.settings, record)
-        let endpoint = endpoints[endpointIndex % endpoints.count]
-        link = SourceLink(host.connect(to: endpoint), to: endpoint, options.settings, now: host.now)
-    }
-
-    /// Sends no further call on the current link; its open writes may still get their responses.
-    private func retire(_ link: SourceLink, _ reason: String) {
-        self.link = nil
-        retired.append(link)
-        abandonCalls(on: link, repeatableOnly: true)
-        (linkFailure, endpointIndex, failureCount) = (
-            "\(link.endpoint): \(reason)", endpointIndex + 1, failureCount + 1
-        )
-        // Each endpoint gets one attempt at once. A refused login costs the source a password hash.
-        let rounds = UInt64(failureCount / SourceEndpoints.all(options.settings, record).count)
-        nextAttempt = host.now.advanced(
-            milliseconds: min(rounds, 10) * (link.hasFailedLogin ? 1000 : 100))
-    }
-
-    private func abandonCalls(on link: SourceLink, repeatableOnly: Bool) {
-        for (number, var pending) in open.sorted(by: { $0.key < $1.key })
-        where pending.link === link {
+    /// Sends the repeatable calls of a retired link again; its writes may get their responses until it has closed.
+    private func abandonCalls(on link: SourceLink) {
+        let isClosed = if case .closed = link.state { true } else { false }
+        for (number, var pending) in open.filter({ $0.value.link === link }).sorted(by: {
+            $0.key < $1.key
+        }) {
             var repeats = pending.method.isRepeatable
             #if SIMULATION
                 if StandbyBug.unknownWriteResent.isPlanted { repeats = true }
             #endif
-            guard repeats || !repeatableOnly else { continue }
+            guard repeats || isClosed else { continue }
             (open[number], pending.link) = (nil, nil)
             if repeats {
                 queue.append(pending)

@@ -6,6 +6,7 @@
 // applies no write meanwhile. So a watch starts only with a small backlog, and its responses queue here, on disk if
 // necessary, while the standby is busy. It asks for no fragments, which etcd takes quadratic time to split.
 
+internal import Calls
 internal import Etcd
 internal import Member
 internal import Offline
@@ -17,7 +18,6 @@ final class EventStream {
     static let backlogRevisionsMax: Int64 = 2000
     /// A watch that was not read for this long, as in a paused process, may have any backlog.
     private static let unreadMillisecondsMax: UInt64 = 10_000
-    private static let messagesPerDrainMax = 10_000
 
     private unowned let store: StandbyStore
     private let clusterID: UInt64
@@ -33,9 +33,7 @@ final class EventStream {
     init(
         after revision: Int64, of clusterID: UInt64, from client: SourceClient,
         for store: StandbyStore
-    )
-        throws(StandbyFailure)
-    {
+    ) {
         (self.store, self.clusterID, revisions) = (
             store, clusterID, RevisionBuffer(after: revision)
         )
@@ -43,24 +41,22 @@ final class EventStream {
             of: "the source's queued changes", beside: store.options.spoolPath,
             memoryBytesMax: 8 * store.commandBytes,
             diskBytesMax: UInt64(store.options.quotaBytes ?? .max))
-        state = .success(try client.watch(after: revision))
+        state = .success(client.watch(after: revision))
         lastDrain = store.host.now
     }
 
     /// Moves the responses that have arrived to the queue; must be called often, also during other work.
-    func drain(within milliseconds: UInt64 = 0) {
+    func drain() {
         guard case .success(let connection) = state else { return }
         do throws(StandbyFailure) {
             guard store.host.now.since(lastDrain) < Self.unreadMillisecondsMax else {
                 throw .failed("the standby was paused, and has closed its watch")
             }
-            for count in 0..<Self.messagesPerDrainMax {
-                guard try connection.wait(milliseconds: count == 0 ? milliseconds : 0) else {
-                    break
-                }
-                guard let message = try connection.next() else {
+            for (_, outcome) in try connection.receive() {
+                if case .failure(let status) = outcome, status.code == .ok {
                     throw .failed("the source has ended the watch")
                 }
+                let message = try outcome.get()
                 store.cost.bytes += message.count
                 try spooling { () throws(CommandError) in try queue.append(message) }
             }
@@ -70,9 +66,9 @@ final class EventStream {
         }
     }
 
-    /// Returns the whole revisions that arrive in time, up to the one that exceeds `bytes`.
-    func next(within milliseconds: UInt64, bytes: Int) throws(StandbyFailure) -> [SourceChange] {
-        drain(within: queue.isEmpty && revisions.isEmpty ? milliseconds : 0)
+    /// Returns the whole revisions that have arrived, up to the one that exceeds `bytes`.
+    func next(bytes: Int) throws(StandbyFailure) -> [SourceChange] {
+        drain()
         do throws(StandbyFailure) {
             while revisions.byteCount < bytes, let message = try spooling(queue.popFirst) {
                 try add(try SourceClient.decode(message))

@@ -1,64 +1,60 @@
 // SourceClient.swift: the calls that a standby makes to one member of its source.
-// Belongs here: requests, deadlines and logins. Never here: a call that changes a key, a lease or a user.
+// Belongs here: requests, deadlines and logins. Never here: downloads (SourceClient+Snapshot.swift).
 
 internal import Calls
 internal import Etcd
 internal import Member
-internal import Offline
 internal import Settings
 
-/// One connection with its login; it is not used again after any failure but `refused`.
+/// One connection with its login.
+///
+/// A call blocks its caller, but the store's urgent work goes on meanwhile, and may make calls of its own.
 final class SourceClient {
-    /// Longer than an election of etcd; a member that takes longer is partitioned or hung.
-    private static let callMilliseconds: UInt64 = 3000
-    /// For calls whose work grows with the database.
-    static let scanMilliseconds: UInt64 = 120_000
-    /// etcd cannot reuse freed pages while it sends a snapshot, so a slower download is abandoned.
-    private static let snapshotBytesPerMillisecondMin: UInt64 = 1000
-    /// A faster download would compete with the source's clients for its disk, processors and network.
-    static let snapshotBytesPerMillisecondMax: UInt64 = 25_000
+    /// Only for a call that stalls while heartbeats succeed.
+    static let callMilliseconds: UInt64 = 15_000
     /// The source sends half of a window at once, so that of a download is small.
     private static let windowBytes: (calls: Int32, watch: Int32) = (1 << 20, 8 << 20)
-    /// A wait is interrupted this often to read the watch.
-    private static let sliceMilliseconds: UInt64 = 50
-    private static let watchdogMilliseconds: (interval: UInt64, timeout: UInt64) = (500, 2000)
-    static let leasesPerPipeline = 100
-
-    /// A linearizable read that returns only the header.
-    static let probe = RangeRequest.with { ($0.key, $0.countOnly) = ([0], true) }.encoded()
+    static let callsPerPipeline = 100
+    private static let heartbeatNumber: UInt64 = 0
 
     let endpoint: EndpointURL
     unowned let store: StandbyStore
+    var heartbeat: Heartbeat
     private let connection: any SourceConnection
     private var token = ""
+    /// The client that sends the heartbeats in place of this one.
+    private var parent: SourceClient?
+    private var hasResponded = false
+    private var failure: StandbyFailure?
+    private var lastNumber = heartbeatNumber
+    /// What has arrived for each open call; never iterated.
+    private var outcomes: [UInt64: ArraySlice<RequestOutcome>] = [:]
 
     init(_ endpoint: EndpointURL, for store: StandbyStore) throws(StandbyFailure) {
-        (self.endpoint, self.store) = (endpoint, store)
-        connection = try store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
+        (self.endpoint, self.store, heartbeat) = (endpoint, store, Heartbeat(store))
+        connection = store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
         try logIn()
     }
 
-    /// Another connection with the same login.
-    init(beside other: SourceClient) throws(StandbyFailure) {
-        (endpoint, store, token) = (other.endpoint, other.store, other.token)
-        connection = try store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
+    /// Another connection with the same login, and without heartbeats.
+    init(beside other: SourceClient) {
+        (endpoint, store, token, heartbeat) = (
+            other.endpoint, other.store, other.token, Heartbeat(other.store)
+        )
+        connection = store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
+        parent = other.parent ?? other
     }
-
-    private var host: any StandbyHost { store.host }
 
     /// Whether the source has required a login.
     var hasToken: Bool { !token.isEmpty }
 
     private func logIn() throws(StandbyFailure) {
         guard let request = store.options.settings.loginRequest else { return }
-        token = ""
         do throws(StandbyFailure) {
-            token =
-                (try attempt(.authenticate, request, 4 * Self.callMilliseconds)
-                as LoginToken).token
+            token = (try attempt(.authenticate, [request])[0].decoded() as LoginToken).token
             store.cost.logins += 1
         } catch .refused(let status) {
-            guard !status.isAny(of: .authNotEnabled) else { return }
+            guard !status.isAny(of: .authNotEnabled) else { return token = "" }
             if status.isAny(of: .authenticationFailed) { store.cost.logins += 1 }
             throw .refused(status)
         }
@@ -69,43 +65,85 @@ final class SourceClient {
         _ method: Method, _ request: [UInt8] = [], milliseconds: UInt64 = callMilliseconds
     ) throws(StandbyFailure) -> Response {
         do throws(StandbyFailure) {
-            return try attempt(method, request, milliseconds)
-        } catch .refused(let status)
-            where status.asksForLogin
-        {
+            return try attempt(method, [request], milliseconds)[0].decoded()
+        } catch .refused(let status) where status.asksForLogin {
             try logIn()
-            return try attempt(method, request, milliseconds)
+            return try attempt(method, [request], milliseconds)[0].decoded()
         }
     }
 
-    private func attempt<Response: WireDecodable>(
-        _ method: Method, _ request: [UInt8], _ milliseconds: UInt64
-    ) throws(StandbyFailure) -> Response {
-        try connection.begin(method, request, token: token)
-        guard let message = try next(within: milliseconds), try next(within: milliseconds) == nil
-        else {
-            throw .failed("there is not exactly one response to \(method.path)")
-        }
-        return try Self.decode(message)
-    }
-
-    private func next(
-        within milliseconds: UInt64, meanwhile: () throws(StandbyFailure) -> Void = {}
-    ) throws(StandbyFailure) -> [UInt8]? {
-        let deadline = host.now.advanced(milliseconds: milliseconds)
-        while try !connection.wait(milliseconds: Self.sliceMilliseconds) {
-            store.watch?.drain()
-            try meanwhile()
-            try store.checkHoldDeadline()
-            guard host.now < deadline else {
-                throw .failed(
-                    "no response within \(milliseconds / 1000) s: the member hangs, or has no quorum"
-                )
+    /// Makes unary calls concurrently, and returns their responses in order.
+    func pipeline<Response: WireDecodable>(_ method: Method, _ requests: [[UInt8]])
+        throws(StandbyFailure)
+        -> [Response]
+    {
+        var responses: [Response] = []
+        for start in stride(from: 0, to: requests.count, by: Self.callsPerPipeline) {
+            let step = Array(requests[start...].prefix(Self.callsPerPipeline))
+            for (request, outcome) in zip(step, try attempt(method, step)) {
+                if case .failure(let status) = outcome, status.asksForLogin {
+                    responses.append(try call(method, request))
+                } else {
+                    responses.append(try outcome.decoded())
+                }
             }
         }
-        let message = try connection.next()
-        store.cost.bytes += message?.count ?? 0
-        return message
+        return responses
+    }
+
+    /// Sends each request once, and waits for all outcomes.
+    func attempt(_ method: Method, _ requests: [[UInt8]], _ milliseconds: UInt64 = callMilliseconds)
+        throws(StandbyFailure) -> [RequestOutcome]
+    {
+        let numbers = requests.map { begin(method, $0) }
+        defer { for number in numbers { outcomes[number] = nil } }
+        return try numbers.map { (number) throws(StandbyFailure) in
+            try next(of: number, within: milliseconds)
+        }
+    }
+
+    /// Returns the number of the new call.
+    func begin(_ method: Method, _ request: [UInt8]) -> UInt64 {
+        lastNumber += 1
+        outcomes[lastNumber] = []
+        connection.send(lastNumber, method, request, token: method == .authenticate ? "" : token)
+        return lastNumber
+    }
+
+    func next(of number: UInt64, within milliseconds: UInt64) throws(StandbyFailure)
+        -> RequestOutcome
+    {
+        let deadline = store.host.now.advanced(milliseconds: milliseconds)
+        while true {
+            if outcomes[number]?.isEmpty == true { try poll() }
+            if let outcome = outcomes[number]?.popFirst() { return outcome }
+            guard store.host.now < deadline else {
+                throw .failed("no response within \(milliseconds / 1000) s")
+            }
+            try store.wait()
+        }
+    }
+
+    /// Takes what has arrived, and sends a heartbeat if one is due; never blocks.
+    func poll() throws(StandbyFailure) {
+        if let failure { throw failure }
+        for (number, outcome) in try connection.receive() {
+            hasResponded = true
+            if case .message(let message) = outcome { store.cost.bytes += message.count }
+            if number == Self.heartbeatNumber {
+                try heartbeat.end(outcome)
+            } else {
+                outcomes[number]?.append(outcome)
+            }
+        }
+        if store.record.relays { try parent?.poll() }
+        guard parent == nil else { return }
+        if heartbeat.beginIfDue(store) {
+            connection.send(Self.heartbeatNumber, .range, Heartbeat.request, token: token)
+        }
+        guard heartbeat.isOverdue(at: endpoint, store) else { return }
+        if hasResponded { store.silenceCount += 1 }
+        failure = .disconnected("no response: the member hangs, or has no quorum")
     }
 
     static func decode<Response: WireDecodable>(_ message: [UInt8]) throws(StandbyFailure)
@@ -120,7 +158,7 @@ final class SourceClient {
     /// The source's cluster ID and current revision, confirmed by its quorum.
     func header() throws(StandbyFailure) -> ResponseHeader {
         do throws(StandbyFailure) {
-            return (try call(.range, Self.probe) as ReceivedHeaderResponse).header
+            return (try call(.range, Heartbeat.request) as ReceivedHeaderResponse).header
         } catch .refused(let status) where status.isAny(of: .readOnly) {
             let response: StandbyResponse = try call(.standby)
             guard response.record.phase == .demoted else { throw .refused(status) }
@@ -131,7 +169,7 @@ final class SourceClient {
     /// Reads linearizably, because grpc-proxy responds to other reads from a cache; a demoted source refuses that.
     func range(_ request: RangeRequest) throws(StandbyFailure) -> ReceivedRangeResponse {
         do throws(StandbyFailure) {
-            return try call(.range, request.encoded(), milliseconds: 5 * Self.callMilliseconds)
+            return try call(.range, request.encoded())
         } catch .refused(let status) where status.isAny(of: .readOnly) && !request.serializable {
             var request = request
             request.serializable = true
@@ -157,8 +195,8 @@ final class SourceClient {
         do throws(StandbyFailure) {
             // The members of a cluster are at most one minor release apart.
             let release = (try call(.status) as SourceStatus).release
-            guard release >= (3, 5) else { return nil }
-            if release == (3, 5) {
+            guard release >= (3, 5, 0) else { return nil }
+            if release < (3, 6, 0) {
                 // This only reads, and succeeds only if the cluster's version, that of its oldest member, is 3.5.
                 let request = DowngradeRequest.with { ($0.action, $0.version) = (.validate, "3.4") }
                 _ = try call(.downgrade, request.encoded()) as ReceivedHeaderResponse
@@ -172,91 +210,26 @@ final class SourceClient {
         }
     }
 
+    /// The leases of clients.
+    func leaseIDs() throws(StandbyFailure) -> [Int64] {
+        (try call(.leaseLeases) as SourceLeaseList).ids.filter { $0 != store.record.witness.lease }
+    }
+
     /// Returns those of the leases that still exist.
     func leases(_ ids: [Int64]) throws(StandbyFailure) -> [SourceLease] {
-        var leases: [SourceLease] = []
-        for start in stride(from: 0, to: ids.count, by: Self.leasesPerPipeline) {
-            let requests = ids[start...].prefix(Self.leasesPerPipeline).map { id in
-                LeaseTimeToLiveRequest.with { $0.id = id }.encoded()
-            }
-            store.watch?.drain()
-            // The first call renews an expired login, and notices a hung member early.
-            leases.append(try call(.leaseTimeToLive, requests[0]))
-            for message in try connection.pipeline(
-                .leaseTimeToLive, Array(requests.dropFirst()), token: token)
-            {
-                leases.append(try Self.decode(message))
-            }
-        }
+        let leases: [SourceLease] = try pipeline(
+            .leaseTimeToLive, ids.map { id in LeaseTimeToLiveRequest.with { $0.id = id }.encoded() }
+        )
         return leases.filter { (1...Executor.leaseTTLMax).contains($0.granted) }
     }
 
-    /// Downloads a snapshot into a temporary file.
-    func snapshot(meanwhile: () throws(StandbyFailure) -> Void = {}) throws(StandbyFailure)
-        -> SourceSnapshot
-    {
-        let spool = try spooling { () throws(CommandError) in
-            try SourceSnapshot.Spool(beside: store.options.spoolPath)
-        }
-        try connection.begin(
-            .snapshot, SnapshotRequest.with { $0.wantsEtcd = true }.encoded(), token: token)
-        var deadline = host.now.advanced(milliseconds: Self.scanMilliseconds)
-        // Martlet measures its database before it sends the first part.
-        var timeout = Self.scanMilliseconds
-        var (due, unpaced) = (host.now, UInt64(0))
-        var watchdog: (client: SourceClient?, last: Tick) = (nil, host.now)
-        while let message = try next(within: timeout, meanwhile: meanwhile) {
-            try meanwhile()
-            let part: SnapshotPart = try Self.decode(message)
-            try spooling { () throws(CommandError) in try spool.add(part) }
-            timeout = 5 * Self.callMilliseconds
-            deadline = deadline.advanced(
-                milliseconds: UInt64(part.blob.count) / Self.snapshotBytesPerMillisecondMin)
-            guard host.now < deadline else {
-                throw .failed("the snapshot arrives at less than 1 MB/s")
-            }
-            if host.now.since(watchdog.last) >= Self.watchdogMilliseconds.interval {
-                let client =
-                    if let known = watchdog.client { known } else { try SourceClient(beside: self) }
-                try client.requireReads()
-                watchdog = (client, host.now)
-            }
-            unpaced += UInt64(part.blob.count)
-            guard unpaced >= 8 * Self.snapshotBytesPerMillisecondMax else { continue }
-            // Relayed writes wait for a download, or for the users in it.
-            if !store.record.relays {
-                due = due.advanced(milliseconds: unpaced / Self.snapshotBytesPerMillisecondMax)
-            }
-            try store.pause(milliseconds: due.since(host.now))
-            (due, unpaced) = (max(due, host.now), unpaced % Self.snapshotBytesPerMillisecondMax)
-        }
-        store.abandonedDownloads = 0
-        return try spooling { () throws(CommandError) in try spool.finish() }
-    }
-
-    /// Fails if the member blocks reads, as it does while a defragmentation waits for the end of a snapshot.
-    private func requireReads() throws(StandbyFailure) {
-        let probe = RangeRequest.with {
-            ($0.key, $0.countOnly, $0.serializable) = ([0], true, true)
-        }
-        do throws(StandbyFailure) {
-            let timeout = Self.watchdogMilliseconds.timeout << min(store.abandonedDownloads, 3)
-            _ = try call(.range, probe.encoded(), milliseconds: timeout) as ReceivedHeaderResponse
-        } catch .failed(let reason) {
-            // A slow disk blocks reads too, and must not prevent every download.
-            store.abandonedDownloads += 1
-            throw .failed(
-                "the download was abandoned, in case it blocks a defragmentation: \(reason)")
-        }
-    }
-
     /// Watches all keys on a second connection.
-    func watch(after revision: Int64) throws(StandbyFailure) -> any SourceConnection {
+    func watch(after revision: Int64) -> any SourceConnection {
         let request = WatchCreateRequest.with {
             ($0.key, $0.rangeEnd, $0.startRevision) = ([0], [0], revision + 1)
         }
-        let stream = try host.connect(to: endpoint, windowBytes: Self.windowBytes.watch)
-        try stream.begin(.watch, WatchRequest.create(request).encoded(), token: token)
+        let stream = store.host.connect(to: endpoint, windowBytes: Self.windowBytes.watch)
+        stream.send(0, .watch, WatchRequest.create(request).encoded(), token: token)
         return stream
     }
 }

@@ -15,8 +15,8 @@ struct SourceEndpoints {
     private var all: [EndpointURL] { Self.all(store.options.settings, store.record) }
 
     static func all(_ settings: StandbySettings, _ record: StandbyRecord) -> [EndpointURL] {
-        // Members that were discovered through other flags may belong to another source.
-        guard settings.discoversMembers, record.source == settings.source
+        // Members that were discovered through other flags, or before a rollback, may belong to another source.
+        guard settings.discoversMembers, record.source == settings.source, !record.rollback.isActive
         else { return settings.endpoints }
         let discovered = record.memberURLs.compactMap(EndpointURL.init(valid:))
         return settings.endpoints + discovered.filter { !settings.endpoints.contains($0) }
@@ -24,8 +24,11 @@ struct SourceEndpoints {
 
     var count: Int { all.count }
     var current: EndpointURL { all[index % count] }
+    var isAtFirst: Bool { index.isMultiple(of: count) }
 
     mutating func advance() { index += 1 }
+
+    mutating func move(to endpoint: EndpointURL) { index = all.firstIndex(of: endpoint) ?? index }
 
     /// Connects to the current endpoint, and returns the header of a linearizable read.
     ///

@@ -48,19 +48,27 @@ struct SourceLeaseList: WireDecodable {
     }
 }
 
-struct SourceLease: FieldMessage {
+/// The response to a query of a lease; that to a grant or a renewal has the whole TTL in `remaining`.
+struct SourceLease: WireDecodable {
     var id: Int64 = 0
     /// In seconds, rounded down.
     var remaining: Int64 = 0
     /// 0 if the lease does not exist.
     var granted: Int64 = 0
+    var keyCount = 0
 
     static var empty: Self { Self() }
 
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(2, &id)
-        try fields.field(3, &remaining)
-        try fields.field(4, &granted)
+    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
+        while let field = try reader.nextField() {
+            if field.number == 5 { keyCount += 1 }
+            switch field.number {
+            case 2: id = try reader.int64(field)
+            case 3: remaining = try reader.int64(field)
+            case 4: granted = try reader.int64(field)
+            default: try reader.skip(field)
+            }
+        }
     }
 }
 
@@ -103,27 +111,43 @@ struct SourceStatus: FieldMessage {
     /// Includes a line for each alarm, in protobuf's text format: "memberID:1 alarm:CORRUPT".
     private var errors: [String] = []
     private var version = ""
+    var databaseBytes: Int64 = 0
+    var raftIndex: UInt64 = 0
     /// 0 before etcd 3.6.
     var quotaBytes: Int64 = 0
 
     static var empty: Self { Self() }
 
-    /// The major and minor version of the member; zeros if it is unknown.
-    var release: (Int, Int) {
-        let numbers = version.split(separator: ".").prefix(2).compactMap { Int($0) }
-        return numbers.count == 2 ? (numbers[0], numbers[1]) : (0, 0)
+    /// The version of the member; zeros if it is unknown.
+    var release: (Int, Int, Int) {
+        let numbers = version.split { !$0.isNumber }.prefix(3).compactMap { Int($0) }
+        return numbers.count == 3 ? (numbers[0], numbers[1], numbers[2]) : (0, 0, 0)
     }
 
-    var hasCorruptAlarm: Bool {
-        errors.contains { line in
+    /// Whether the member renews a lease for anybody; `checkLeaseRenew` came with 3.4.42, 3.5.28 and 3.6.9.
+    var renewsWithoutPermission: Bool {
+        [(4, 42), (5, 28), (6, 9)].contains { minor, patch in
+            release >= (3, minor, 0) && release < (3, minor, patch)
+        }
+    }
+
+    var alarms: [AlarmMember] {
+        errors.compactMap { line in
             // The spacing differs between releases of etcd.
             let words = line.split { $0 == ":" || $0.isWhitespace }
-            return zip(words, words.dropFirst()).contains { $0 == "alarm" && $1 == "CORRUPT" }
+            func value(_ name: String) -> Substring {
+                zip(words, words.dropFirst()).first { $0.0 == name }?.1 ?? ""
+            }
+            return [AlarmType.noSpace, .corrupt].first { $0.name == value("alarm") }.map {
+                AlarmMember(memberID: UInt64(value("memberID")) ?? 0, alarm: $0)
+            }
         }
     }
 
     mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
         try fields.field(2, &version)
+        try fields.field(3, &databaseBytes)
+        try fields.field(5, &raftIndex)
         try fields.field(8, &errors)
         try fields.field(12, &quotaBytes)
     }

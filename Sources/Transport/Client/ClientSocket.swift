@@ -76,6 +76,9 @@ public struct ClientTLS: Sendable {
 
     /// Creates settings with the system's CAs and no client certificate.
     public init() {}
+
+    /// Throws unless the files can be loaded.
+    package func check() throws(TransportError) { _ = try TLSContext(client: self) }
 }
 
 /// The reason why a request to a server failed.
@@ -115,7 +118,7 @@ final class ClientSocket {
     private static let timeoutSeconds = 5
 
     let descriptor: Int32
-    private var context: OpaquePointer?
+    private var context: TLSContext?
     private var ssl: OpaquePointer?
 
     /// - Parameters:
@@ -132,7 +135,6 @@ final class ClientSocket {
 
     deinit {
         if let ssl { SSL_free(ssl) }
-        if let context { SSL_CTX_free(context) }
         close(descriptor)
     }
 
@@ -243,17 +245,12 @@ final class ClientSocket {
     private func handshake(
         _ settings: ClientTLS, host: String, speaking name: String
     ) throws(ClientError) {
-        ERR_clear_error()
-        guard let context = SSL_CTX_new(TLS_client_method()) else {
-            throw .tls(.tlsSetting("OpenSSL cannot make a context: \(OpenSSLErrors.take())"))
-        }
-        self.context = context
         do throws(TransportError) {
-            try Self.configure(context, settings, speaking: name)
+            context = try TLSContext(client: settings, speaking: name)
         } catch {
             throw .tls(error)
         }
-        guard let ssl = SSL_new(context) else {
+        guard let ssl = SSL_new(context?.pointer) else {
             throw .tls(.tlsSetting("OpenSSL cannot make a connection: \(OpenSSLErrors.take())"))
         }
         self.ssl = ssl
@@ -280,30 +277,6 @@ final class ClientSocket {
         }
     }
 
-    private static func configure(
-        _ context: OpaquePointer, _ settings: ClientTLS, speaking name: String
-    ) throws(TransportError) {
-        SSL_CTX_ctrl(context, SSL_CTRL_SET_MIN_PROTO_VERSION, Int(TLS1_2_VERSION), nil)
-        SSL_CTX_set_options(context, OpenSSLConstants.ignoreUnexpectedEOF)
-        let protocols = [UInt8(name.utf8.count)] + Array(name.utf8)
-        SSL_CTX_set_alpn_protos(context, protocols, UInt32(protocols.count))
-        if !settings.certificateFile.isEmpty {
-            guard SSL_CTX_use_certificate_chain_file(context, settings.certificateFile) == 1 else {
-                throw .tlsFile(path: settings.certificateFile, reason: OpenSSLErrors.take())
-            }
-            guard SSL_CTX_use_PrivateKey_file(context, settings.keyFile, SSL_FILETYPE_PEM) == 1
-            else { throw .tlsFile(path: settings.keyFile, reason: OpenSSLErrors.take()) }
-        }
-        guard !settings.skipsVerification else { return }
-        if settings.trustedCAFile.isEmpty {
-            try SystemTrust.load(into: context)
-        } else if SSL_CTX_load_verify_file(context, settings.trustedCAFile) != 1 {
-            throw .tlsFile(path: settings.trustedCAFile, reason: OpenSSLErrors.take())
-        }
-        ChainRules.apply(to: context)
-        SSL_CTX_set_verify(context, SSL_VERIFY_PEER, ChainRules.serverVerifyCallback)
-    }
-
     // MARK: bytes
 
     func write(_ bytes: UnsafeRawBufferPointer) throws(ClientError) {
@@ -317,16 +290,6 @@ final class ClientSocket {
             guard count > 0 else { throw lastError() }
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
         }
-    }
-
-    /// Whether TLS holds bytes that the socket no longer reports.
-    var hasPendingBytes: Bool { ssl.map { SSL_has_pending($0) == 1 } ?? false }
-
-    /// Waits for data or the end of the connection.
-    func isReadable(within milliseconds: Int32) -> Bool {
-        if hasPendingBytes { return true }
-        var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        return poll(&request, 1, milliseconds) > 0
     }
 
     /// Blocks for data; returns the byte count, 0 if the server closed the connection, or nil after `timeoutSeconds`.

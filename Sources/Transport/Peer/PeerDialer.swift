@@ -143,7 +143,7 @@ struct PeerDial: Sendable {
 }
 
 /// Passes resolved addresses to NIO's Happy Eyeballs, which tries IPv6 first and soon skips unresponsive addresses.
-private struct KnownAddresses: Resolver, Sendable {
+struct KnownAddresses: Resolver, Sendable {
     let loop: any EventLoop
     let addresses: [SocketAddress]
 

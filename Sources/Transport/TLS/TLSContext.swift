@@ -54,6 +54,36 @@ final class TLSContext: @unchecked Sendable {
         setProtocols(purpose)
     }
 
+    /// Reads the files of a client.
+    ///
+    /// - Parameter name: the ALPN protocol name.
+    init(client settings: ClientTLS, speaking name: String = "h2") throws(TransportError) {
+        ERR_clear_error()
+        guard let context = SSL_CTX_new(TLS_client_method()) else {
+            throw .tlsSetting("OpenSSL cannot make a context: \(OpenSSLErrors.take())")
+        }
+        pointer = context
+        SSL_CTX_ctrl(context, SSL_CTRL_SET_MIN_PROTO_VERSION, Int(TLS1_2_VERSION), nil)
+        SSL_CTX_set_options(context, OpenSSLConstants.ignoreUnexpectedEOF)
+        let protocols = [UInt8(name.utf8.count)] + Array(name.utf8)
+        SSL_CTX_set_alpn_protos(context, protocols, UInt32(protocols.count))
+        if !settings.certificateFile.isEmpty {
+            guard SSL_CTX_use_certificate_chain_file(context, settings.certificateFile) == 1 else {
+                throw .tlsFile(path: settings.certificateFile, reason: OpenSSLErrors.take())
+            }
+            guard SSL_CTX_use_PrivateKey_file(context, settings.keyFile, SSL_FILETYPE_PEM) == 1
+            else { throw .tlsFile(path: settings.keyFile, reason: OpenSSLErrors.take()) }
+        }
+        guard !settings.skipsVerification else { return }
+        if settings.trustedCAFile.isEmpty {
+            try SystemTrust.load(into: context)
+        } else if SSL_CTX_load_verify_file(context, settings.trustedCAFile) != 1 {
+            throw .tlsFile(path: settings.trustedCAFile, reason: OpenSSLErrors.take())
+        }
+        ChainRules.apply(to: context)
+        SSL_CTX_set_verify(context, SSL_VERIFY_PEER, ChainRules.serverVerifyCallback)
+    }
+
     deinit {
         SSL_CTX_free(pointer)
     }

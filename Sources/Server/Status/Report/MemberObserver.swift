@@ -177,7 +177,13 @@ final class MemberObserver: Sendable {
         report.quotas = metrics.quotas.report
         report.standby = metrics.standby.report
         report.standby?.isConfigured = configuration.standby.isOn
-        report.standby?.relay?.misconfiguration = configuration.relayMisconfiguration
+        report.standby?.relay?.misconfiguration = configuration.relayMisconfiguration ?? ""
+        report.standby?.relay?.target = .with {
+            $0.endpoints = configuration.standby.endpoints.map(\.description)
+            ($0.requestBytesMax, $0.operationsMax) = (
+                Int64(configuration.requestBytesMax), Int64(configuration.maxTxnOps)
+            )
+        }
         report.standby?.relay?.verifiesCertificates = configuration.requiresClientCertificate
         addStatus(to: &report)
         addSettings(to: &report)

@@ -2,18 +2,18 @@
 // Belongs here: its header, and what the request has changed. Never here: attribution (Attribution.swift).
 // Source: etcd rpc.proto.
 
-internal import Etcd
+package import Etcd
 
-struct RelayedResponse {
-    private(set) var header = ResponseHeader.empty
-    /// The encoded fields other than the header.
-    private(set) var fields: [UInt8] = []
+package struct RelayedResponse {
+    package private(set) var header = ResponseHeader.empty
+    /// Where the fields other than the header are.
+    private(set) var fields: [Range<Int>] = []
     /// Whether the request has created the header's revision.
-    private(set) var hasChangedKeys: Bool
+    package private(set) var hasChangedKeys: Bool
     /// The lease that it has granted or renewed; 0 for none.
-    private(set) var lease: Int64 = 0
+    package private(set) var lease: Int64 = 0
 
-    init(_ message: [UInt8], to method: Method) throws(WireError) {
+    package init(_ message: [UInt8], to method: Method) throws(WireError) {
         hasChangedKeys = method == .put
         var (reader, start) = (ProtoReader(message), 0)
         while let field = try reader.nextField() {
@@ -22,9 +22,16 @@ struct RelayedResponse {
             case (.leaseGrant, 2), (.leaseKeepAlive, 2): lease = try reader.int64(field)
             default: try read(field, of: method, from: &reader)
             }
-            if field.number != 1 { fields += message[start..<reader.offset] }
+            if field.number != 1 { keep(start..<reader.offset) }
             start = reader.offset
         }
+    }
+
+    private mutating func keep(_ range: Range<Int>) {
+        guard let last = fields.last, last.upperBound == range.lowerBound else {
+            return fields.append(range)
+        }
+        fields[fields.count - 1] = last.lowerBound..<range.upperBound
     }
 
     private mutating func read(_ field: FieldTag, of method: Method, from reader: inout ProtoReader)

@@ -1,0 +1,133 @@
+// Executor+Rollback.swift: what a rollback to etcd asks of the cluster that still serves.
+// Belongs here: kept history, the pace, the hold and the switch. Never here: calls to etcd (Standby/Rollback).
+//
+// The leader refuses writes during the hold, as it does after the switch, and the member that has received one sends it
+// again (RelayClient.swift). So the order of the log alone decides which side executes a write.
+
+internal import Etcd
+internal import Raft
+internal import Storage
+
+extension Executor {
+    /// The longest pause between two batches, and the longest for which unused requests accumulate.
+    private static let paceMilliseconds: UInt64 = 200
+
+    /// Whether the cluster is read-only, or holds its writes for a rollback.
+    var refusesWrites: Bool {
+        #if SIMULATION
+            if StandbyBug.switchWithoutHold.isPlanted { return isReadOnly }
+        #endif
+        return isReadOnly
+            || standby.rollback.isActive && standby.holdsWrites(inTerm: batch.term.rawValue)
+    }
+
+    /// Whether a compaction must not remove rows yet, because etcd may still need them.
+    var keepsCompactedRows: Bool {
+        #if SIMULATION
+            if StandbyBug.historyNotKept.isPlanted { return false }
+        #endif
+        return standby.rollback.isActive && compacted > standby.rollback.keptAfter
+    }
+
+    /// How many requests a batch may have this long after the last one, so that etcd catches up with the writers.
+    func pacedRequestsMax(afterMilliseconds elapsed: UInt64) -> Int {
+        let rate = standby.rollback.writesPerSecond
+        guard rate > 0, isSwitchingBack else { return .max }
+        return elapsed < Self.paceMilliseconds
+            ? Int(rate * elapsed / 1000) : max(1, Int(rate * Self.paceMilliseconds / 1000))
+    }
+
+    var isSwitchingBack: Bool {
+        standby.rollback.isActive && !standby.task.isFinished
+            && standby.task.term == batch.term.rawValue
+    }
+
+    /// etcd has its users from the snapshot, and gets no later change of them.
+    func refuseChangeOfUsers(_ body: ReplicaRequest.Body) throws(RequestFailure) {
+        if case .auth(.login) = body { return }
+        if case .auth = body { throw .refused(.rollbackInProgress) }
+    }
+
+    func startRollback(_ request: StandbyRequest) -> Bool {
+        guard relay != nil else { return false }
+        standby.rollback.limitMilliseconds = request.limitMilliseconds
+        guard !standby.rollback.isActive else { return true }
+        let former = standby.rollback
+        standby.rollback = .with {
+            ($0.number, $0.stage, $0.clusterID) = (former.number + 1, .waiting, former.clusterID)
+            ($0.keptAfter, $0.limitMilliseconds) = (max(0, compacted), request.limitMilliseconds)
+        }
+        return true
+    }
+
+    func mayAdvanceRollback(to progress: RollbackRecord) -> Bool {
+        standby.rollback.isActive && progress.number == standby.rollback.number
+            && progress.keptAfter >= min(standby.rollback.keptAfter, compacted)
+    }
+
+    func advanceRollback(to progress: RollbackRecord) {
+        guard progress.isActive else { return endRollback(progress.reason) }
+        let limit = standby.rollback.limitMilliseconds
+        standby.rollback = progress
+        standby.rollback.limitMilliseconds = limit
+    }
+
+    func endRollback(_ reason: String) {
+        allowForHeldRenewals()
+        (standby.rollback.stage, standby.rollback.reason) = (.none, reason)
+        standby.refuseTask(reason)
+    }
+
+    /// Ends a rollback that this leader cannot continue, which would keep the history forever.
+    func endOrphanedRollback() throws(RequestFailure) {
+        guard standby.rollback.isActive, relay == nil else { return }
+        try changingStandby { () throws(StorageError) in
+            endRollback("the leader lacks --martlet-standby-of")
+        }
+    }
+
+    /// In a rollback, responds with the leases that were renewed since the task began.
+    func hold(for task: UInt64) throws(StorageError) -> [UInt8] {
+        guard standby.relays || standby.rollback.isActive else { return [] }
+        (standby.relay.hold, standby.rollback.writesPerSecond) = (task, 0)
+        let began = Tick(milliseconds: exchange(&standby.task.milliseconds, with: now.milliseconds))
+        leases.unshareAll()
+        guard standby.rollback.isActive else { return [] }
+        let renewed = try leaseTable.all().compactMap { leases[$0.id] }.filter {
+            $0.deadline >= began.advanced(milliseconds: UInt64($0.timeToLive) * 1000)
+        }
+        return RelayReport.with { $0.leases.values = renewed.map(\.id) }.encoded()
+    }
+
+    /// Lets the renewals that a hold has delayed arrive before their leases expire.
+    func allowForHeldRenewals() {
+        guard refusesWrites, !isReadOnly else { return }
+        leases.compensateForStall(from: Tick(milliseconds: standby.task.milliseconds), to: now)
+    }
+
+    func maySwitchBack(_ decision: RollbackDecision) -> Bool {
+        #if SIMULATION
+            if StandbyBug.switchWithoutHold.isPlanted { return true }
+        #endif
+        return standby.rollback.isActive && standby.holdsWrites(inTerm: batch.term.rawValue)
+            && decision.task.number == standby.task.number
+            && decision.header.revision == keys.revision
+    }
+
+    /// Makes the cluster a standby that relays, in one step.
+    func switchBack(_ decision: RollbackDecision) throws(StorageError) {
+        try finish(decision.task)
+        standby.enter(.following)
+        standby.rollback.switchedRevision = keys.revision
+        (standby.rollback.stage, standby.relay) = (.none, .with { $0.isOn = true })
+        (standby.source, standby.sourceClusterID) = (decision.source, decision.header.clusterID)
+        (standby.sourceTerm, standby.sourceIndex, standby.memberURLs) = (
+            decision.header.raftTerm, 0, []
+        )
+        (standby.promotedRevision, standby.strayRevision, standby.witness.revision) = (
+            0, 0, keys.revision
+        )
+        (standby.comparedRevision, standby.comparedSecond) = (keys.revision, decision.second)
+        (standby.authRevision, standby.usersSecond) = (decision.authRevision, decision.second)
+    }
+}

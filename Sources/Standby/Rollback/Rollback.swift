@@ -1,0 +1,138 @@
+// Rollback.swift: what the leader does while its cluster returns to etcd.
+// Belongs here: the stages, retries, and giving up. Never here: calls (RollbackSession.swift), the switch.
+// Source: Rollback.md.
+//
+//   waiting --> comparing --> replaying <--> ready --(task: slow the writers, hold, switch)--> a standby that relays
+//      ^-----------'--------------'------------'  any failure, or a new leader: etcd is compared again
+
+internal import Etcd
+internal import Member
+internal import Storage
+
+/// One rollback during one Raft term.
+final class Rollback {
+    /// The leases of a restored etcd begin to run when it starts, so it has to be found soon.
+    private static let retryMilliseconds: (outage: UInt64, refusal: UInt64) = (150, 500)
+    private static let progressMilliseconds: UInt64 = 1000
+    /// The time over which the replay must gain on the writers, which is longer than most bursts.
+    private static let trendMilliseconds: UInt64 = 5000
+
+    let number: UInt64
+    private let store: StandbyStore
+    private var endpoints: SourceEndpoints
+    private var nextAttempt = Tick(milliseconds: 0)
+    private var session: RollbackSession?
+    private var recorded = Tick(milliseconds: 0)
+    /// The revisions of both sides at the start of the present trend.
+    private var trend = (
+        time: Tick(milliseconds: 0), ours: Int64(0), theirs: Int64(0), wasGaining: true
+    )
+
+    init(_ store: StandbyStore) {
+        (self.store, number, endpoints) = (
+            store, store.record.rollback.number, SourceEndpoints(store)
+        )
+    }
+
+    private var now: Tick { store.host.now }
+
+    func step() throws(StandbyFailure) {
+        do throws(StandbyFailure) {
+            try advance()
+        } catch {
+            session = nil
+            try handle(store.cause(of: error))
+        }
+    }
+
+    private func advance() throws(StandbyFailure) {
+        // A task that has failed must not keep its hold or its pace while etcd is compared again.
+        if session == nil, var task = store.task {
+            task.retrySeconds = 1
+            try store.apply(task.refused("the connection to etcd was lost"))
+        }
+        if store.record.rollback.startSecond == 0 {
+            try store.recordRollback(number) { $0.startSecond = store.host.second }
+        }
+        if let reason = try reasonToGiveUp() { throw .blocked(reason) }
+        guard let session else { return try connect() }
+        if let task = store.task { return try session.switchBack(task) }
+        try session.advance()
+        guard now.since(recorded) >= Self.progressMilliseconds else { return }
+        recorded = now
+        if now.since(trend.time) >= Self.trendMilliseconds {
+            let isGaining =
+                10 * (store.revision - trend.ours) < 9 * (session.position - trend.theirs)
+            trend = (now, store.revision, session.position, isGaining)
+        }
+        let isReady = (session.isClose || !trend.wasGaining) && session.isSettled
+        try store.recordRollback(number) {
+            ($0.stage, $0.keptAfter) = (isReady ? .ready : .replaying, session.position)
+        }
+    }
+
+    private func reasonToGiveUp() throws(StandbyFailure) -> String? {
+        let record = store.record.rollback
+        guard store.host.second - record.startSecond <= record.limitMilliseconds / 1000 else {
+            return "it has not finished within --wait"
+                + (record.reason.isEmpty ? "" : " (\(record.reason))")
+        }
+        let (compacted, usesV2) = try store.read { (keys, view) throws(StorageError) in
+            (view.compacted, try keys.tree.exist() ? try keys.tree.firstExpiring() != nil : false)
+        }
+        guard !usesV2 else {
+            return
+                "API v2 has keys with a TTL, which their clients would lose: move those to API v3, or stop them"
+        }
+        let isNearQuota = store.status.bytesInUse > (store.options.quotaBytes ?? .max) / 10 * 9
+        return store.status.isOutOfSpace || isNearQuota && compacted > record.keptAfter
+            ? "this cluster lacks the space to keep its history: raise its quota, or free disk space"
+            : nil
+    }
+
+    private func connect() throws(StandbyFailure) {
+        if store.record.rollback.stage != .waiting {
+            try store.recordRollback(number) { $0.stage = .waiting }
+        }
+        guard now >= nextAttempt else { return try store.wait() }
+        let (source, header) = try endpoints.connect()
+        let session = RollbackSession(store, source, at: header, number: number)
+        try session.verify()
+        (self.session, recorded, trend) = (
+            session, now, (now, store.revision, session.position, true)
+        )
+    }
+
+    private func handle(_ failure: StandbyFailure) throws(StandbyFailure) {
+        guard failure != .interrupted else { throw failure }
+        guard failure.isTransient else {
+            return try store.recordRollback(number) {
+                ($0.stage, $0.reason) = (.none, "\(failure)")
+            }
+        }
+        // While etcd is down, one endpoint speaks for all, so that the reason does not change all the time.
+        let isNews =
+            store.record.rollback.reason.isEmpty || !failure.isOutage || endpoints.isAtFirst
+        let reason = isNews ? "\(endpoints.current): \(failure)" : store.record.rollback.reason
+        endpoints.advance()
+        let pauses = Self.retryMilliseconds
+        nextAttempt = now.advanced(milliseconds: failure.isOutage ? pauses.outage : pauses.refusal)
+        try store.recordRollback(number) { ($0.stage, $0.reason) = (.waiting, reason) }
+    }
+}
+
+extension StandbyStore {
+    /// - Throws: `interrupted` if the rollback with this number has ended.
+    func requireRollback(_ number: UInt64) throws(StandbyFailure) {
+        guard record.rollback.isActive, record.rollback.number == number else { throw .interrupted }
+    }
+
+    func recordRollback(_ number: UInt64, _ change: (inout RollbackRecord) -> Void)
+        throws(StandbyFailure)
+    {
+        try requireRollback(number)
+        var progress = record.rollback
+        change(&progress)
+        if progress != record.rollback { try apply(.rollback(progress)) }
+    }
+}

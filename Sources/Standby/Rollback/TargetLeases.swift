@@ -1,0 +1,98 @@
+// TargetLeases.swift: keeps the leases of the etcd of a rollback alive, under this cluster's IDs.
+// Belongs here: grants, renewals and revocations. Never here: when the keys allow them (RollbackSession.swift).
+// A lease ends there only after this cluster has ended it, because its expiry would take a revision.
+
+internal import Etcd
+internal import Member
+
+final class TargetLeases {
+    /// etcd raises a TTL to one and a half election timeouts, and allows a timeout of up to 50 s.
+    private static let raisedSecondsMax: Int64 = 75
+
+    private let source: SourceClient
+    /// The leases that etcd has; iterated only in sorted order.
+    private var known: [Int64: (seconds: Int64, due: Tick)] = [:]
+    private var nextRenewal = Tick(milliseconds: .max)
+
+    init(_ source: SourceClient) { self.source = source }
+
+    private var now: Tick { source.store.host.now }
+
+    /// Lists and renews all of etcd's leases.
+    func load() throws(StandbyFailure) { try renew(try source.leaseIDs()) }
+
+    func renewAll() throws(StandbyFailure) { try renew(known.keys.sorted()) }
+
+    /// Returns whether a renewal was due.
+    func renewDue() throws(StandbyFailure) -> Bool {
+        guard now >= nextRenewal else { return false }
+        // Renewing a little early lets many leases share one pass.
+        let soon = now.advanced(milliseconds: 250)
+        try renew(known.filter { $0.value.due <= soon }.keys.sorted())
+        nextRenewal = known.values.map(\.due).min() ?? Tick(milliseconds: .max)
+        return true
+    }
+
+    func renew(_ ids: [Int64]) throws(StandbyFailure) {
+        try call(.leaseKeepAlive, for: ids) { id in
+            LeaseKeepAliveRequest.with { $0.id = id }.encoded()
+        }
+    }
+
+    /// Makes calls that restart leases, and notes when each is due again.
+    private func call(_ method: Method, for ids: [Int64], _ request: (Int64) -> [UInt8])
+        throws(StandbyFailure)
+    {
+        for start in stride(from: 0, to: ids.count, by: SourceClient.callsPerPipeline) {
+            let (step, sent) = (ids[start...].prefix(SourceClient.callsPerPipeline), now)
+            for (id, lease) in zip(
+                step, try source.pipeline(method, step.map(request)) as [SourceLease])
+            {
+                let due = sent.advanced(
+                    milliseconds: UInt64(clamping: min(lease.remaining, 3600)) * 250)
+                known[id] = lease.remaining > 0 ? (lease.remaining, due) : nil
+                nextRenewal = min(nextRenewal, due)
+            }
+        }
+    }
+
+    /// - Parameter ours: this cluster's TTLs by ID, without the leases that have ended since.
+    func grantMissing(_ ids: some Sequence<Int64>, as ours: [Int64: Int64]) throws(StandbyFailure) {
+        try call(.leaseGrant, for: ids.filter { known[$0] == nil }.sorted()) { id in
+            LeaseGrantRequest.with {
+                ($0.id, $0.ttl) = (id, ours[id] ?? Executor.unknownLeaseSeconds)
+            }.encoded()
+        }
+    }
+
+    /// Makes etcd's leases equal to `ours`; its keys must be equal already.
+    func reconcile(with ours: [Int64: Int64]) throws(StandbyFailure) {
+        #if SIMULATION
+            if StandbyBug.leasesNotReconciled.isPlanted { return }
+        #endif
+        let obsolete = known.filter { id, lease in
+            ours[id].map { !($0...max($0, Self.raisedSecondsMax)).contains(lease.seconds) } ?? true
+        }.keys.sorted()
+        for id in obsolete where ours[id] != nil {
+            guard try keyCount(of: id) == 0 else {
+                throw .diverged(
+                    "lease \(UInt64(bitPattern: id).idText) was granted again with another TTL: "
+                        + RollbackSession.restoreAdvice)
+            }
+        }
+        _ = try revoke(obsolete)
+        try grantMissing(ours.keys, as: ours)
+    }
+
+    func revoke(_ ids: [Int64]) throws(StandbyFailure) -> [ResponseHeader] {
+        for id in ids { known[id] = nil }
+        let requests = ids.map { id in LeaseRevokeRequest.with { $0.id = id }.encoded() }
+        return (try source.pipeline(.leaseRevoke, requests) as [ReceivedHeaderResponse]).map(
+            \.header)
+    }
+
+    func keyCount(of id: Int64) throws(StandbyFailure) -> Int {
+        let request = LeaseTimeToLiveRequest.with { ($0.id, $0.keys) = (id, true) }
+        return (try source.call(.leaseTimeToLive, request.encoded()) as SourceLease).keyCount
+    }
+}

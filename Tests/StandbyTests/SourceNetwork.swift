@@ -1,0 +1,140 @@
+// SourceNetwork.swift: the connections from a standby to its source, which delay requests and break.
+// Belongs here: their faults. Never here: when a fault begins (the extensions of StandbySimulation).
+
+import Calls
+
+@testable import Etcd
+@testable import Member
+@testable import MemberTestSupport
+@testable import Services
+@testable import Standby
+
+/// A request that was sent still arrives after its connection has broken, or its sender has died.
+final class SourceNetwork {
+    /// A connection to one start of a member of the source.
+    final class Connection: SourceConnection {
+        private unowned let simulation: StandbySimulation
+        private let (member, port, isRelay, rig): (Int, Int, Bool, RouterRig)
+        private var isBroken = false
+        private var open: [(number: UInt64, packet: Packet)] = []
+        /// When the next message of a watch arrives, and how large it may be.
+        private var watch = (arrival: Tick(milliseconds: 0), bytesMax: Int.max)
+
+        init(_ simulation: StandbySimulation, from member: Int, to port: Int, isRelay: Bool) {
+            (self.simulation, self.member, self.port, self.isRelay) = (
+                simulation, member, port, isRelay
+            )
+            rig = simulation.network.site(seenBy: member).routers[port]
+        }
+
+        private var network: SourceNetwork { simulation.network }
+        private var isSilent: Bool { network.hungPort == port || network.unroutedMember == member }
+
+        private func checkOpen() -> Bool {
+            let isCut =
+                !isRelay
+                && (!simulation.isLinkUp || simulation.cutOffMember == member
+                    || simulation.isStopping)
+            if isCut || network.site(seenBy: member).routers[port] !== rig { isBroken = true }
+            return !isBroken
+        }
+
+        func send(_ number: UInt64, _ method: Method, _ request: [UInt8], token: String) {
+            if !isRelay { simulation.passStep() }
+            guard checkOpen(), !isSilent else { return }
+            var delay = UInt64(
+                isRelay && network.jitters && simulation.random(3) == 0 ? simulation.random(300) : 0
+            )
+            delay += network.delays[method] ?? 0
+            if method == (isRelay ? .put : .txn), let slow = network.slowWrite.take() {
+                (isBroken, delay) = (slow.breaksConnection, slow.milliseconds)
+            }
+            if method == .watch, network.jitters, simulation.random(3) == 0 { watch.bytesMax = 100 }
+            let packet = Packet(rig, method, request, simulation.now.advanced(milliseconds: delay))
+            open.append((number, packet))
+            network.packets.append(packet)
+            guard !isRelay else { return }
+            simulation.calls.append(method)
+            network.deliver()
+        }
+
+        func receive() throws(StandbyFailure) -> [(number: UInt64, outcome: RequestOutcome)] {
+            guard checkOpen() else { throw .disconnected("the connection broke") }
+            var replies: [(number: UInt64, outcome: RequestOutcome)] = []
+            for (number, packet) in open where !isSilent {
+                while simulation.now >= watch.arrival,
+                    let outcome = packet.next(bytesMax: watch.bytesMax)
+                {
+                    replies.append((number, outcome))
+                    guard packet.method == .watch, simulation.random(4) == 0 else { continue }
+                    watch.arrival = simulation.now.advanced(milliseconds: 100)
+                }
+            }
+            open.removeAll { $0.packet.hasEnded }
+            return replies
+        }
+    }
+
+    final class Packet {
+        let (rig, method, request, arrival): (RouterRig, Method, [UInt8], Tick)
+        var call: FakeCall?
+        private(set) var hasEnded = false
+        private var takenCount = 0
+
+        init(_ rig: RouterRig, _ method: Method, _ request: [UInt8], _ arrival: Tick) {
+            (self.rig, self.method, self.request, self.arrival) = (rig, method, request, arrival)
+        }
+
+        deinit {
+            guard let call else { return }
+            if method.isSourceStream {
+                call.isOpen = false
+                rig.router.cancel(call.work)
+            }
+            call.work = .none
+        }
+
+        func next(bytesMax: Int) -> RequestOutcome? {
+            guard let call, !hasEnded else { return nil }
+            guard let message = call.messages.dropFirst(takenCount).first else {
+                hasEnded = call.status != nil
+                return call.status.map(RequestOutcome.failure)
+            }
+            (takenCount, hasEnded) = (
+                takenCount + 1, !method.isSourceStream || message.count > bytesMax
+            )
+            return message.count > bytesMax ? .failure(.oversized) : .message(message)
+        }
+    }
+
+    /// What happens to the next relayed put or replayed transaction.
+    var slowWrite: (milliseconds: UInt64, breaksConnection: Bool)?
+    var delays: [Method: UInt64] = [:]
+    /// Whether requests are delayed, and watches fail, at random.
+    var jitters = true
+    /// A member of the source that does not respond, and one of the standby whose packets are dropped.
+    var hungPort: Int?
+    var unroutedMember: Int?
+    /// A member of the standby whose endpoints lead to a copy of the source.
+    var stray: (member: Int, site: SimulatedSite)?
+    private unowned let simulation: StandbySimulation
+    private var packets: [Packet] = []
+
+    init(_ simulation: StandbySimulation) { self.simulation = simulation }
+
+    private func site(seenBy member: Int) -> SimulatedSite {
+        if let stray, stray.member == member { stray.site } else { simulation.source }
+    }
+
+    func deliver() {
+        let due = packets.filter { $0.arrival <= simulation.now }
+        guard !due.isEmpty else { return }
+        packets.removeAll { $0.arrival <= simulation.now }
+        for site in [simulation.source, stray?.site].compactMap({ $0 }) {
+            for packet in due where site.routers.contains(where: { $0 === packet.rig }) {
+                packet.call = packet.rig.call(packet.method, packet.request)
+            }
+            site.settle()
+        }
+    }
+}
