@@ -22,8 +22,11 @@ from pathlib import Path
 from availability.cell import CELLS
 from availability.faults import FAULTS
 from availability.report import STORES, load, report
+from availability.standby.faults import FAULTS as STANDBY_FAULTS
 
 CONFORMANCE = Path(__file__).resolve().parents[1]
+ENVIRONMENT = {name: value for name, value in os.environ.items()
+               if not name.startswith("ETCD") and not name.lower().endswith("_proxy")}
 STAGGER_SECONDS = 8  # A cell needs most of its CPU time at the start.
 _starting = threading.Lock()
 
@@ -33,7 +36,7 @@ def parse() -> argparse.Namespace:
         return Path(text).resolve()
     parser = argparse.ArgumentParser(prog="availability", description=__doc__, epilog=f"Faults: {', '.join(FAULTS)}.")
     parser.add_argument("patterns", nargs="*", default=["*"], metavar="CELL",
-                        help="FAULT, FAULT.leader, FAULT.follower or a pattern such as '*-disk' (default: all)")
+                        help="FAULT, FAULT.leader, FAULT.follower, standby, or a pattern like '*-disk' (default: all)")
     parser.add_argument("--results", type=path, required=True, help="directory for results and logs")
     parser.add_argument("--martlet", type=path, required=True, help="Martlet's binary")
     parser.add_argument("--etcd", type=path, required=True, help="etcd's binary")
@@ -45,14 +48,16 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--again", action="store_true", help="run cells that have a result too")
     parser.add_argument("--report", action="store_true", help="only print the kept results")
     options = parser.parse_args()
-    matches = {pattern: [cell for cell in CELLS if fnmatch(cell, pattern) or fnmatch(cell, f"{pattern}.*")]
+    known = [*CELLS, *STANDBY_FAULTS]
+    matches = {pattern: [cell for cell in known if fnmatch(cell, pattern) or fnmatch(cell, f"{pattern}.*")]
                for pattern in options.patterns}
     if unknown := [pattern for pattern, cells in matches.items() if not cells]:
         parser.error(f"no cell matches {unknown[0]}")
     # A shorter fault could lose no lease, and a longer one would outlast the snapshot's transfer.
     if not 20 <= options.seconds <= 60:
         parser.error("--seconds must be between 20 and 60")
-    options.cells = [cell for cell in CELLS if any(cell in cells for cells in matches.values())]
+    options.cells, options.standby_cells = (
+        [cell for cell in kind if any(cell in cells for cells in matches.values())] for kind in (CELLS, STANDBY_FAULTS))
     options.stores = [options.store] if options.store else STORES
     programs = [options.go_clients, *(getattr(options, store) for store in options.stores)]
     for program in programs + ([options.kube_bin / "kube-apiserver"] if options.kube_bin else []):
@@ -70,13 +75,11 @@ def run_cell(options: argparse.Namespace, store: str, cell: str) -> None:
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
     (folder / "inputs.json").write_text(inputs)
-    environment = {name: value for name, value in os.environ.items()
-                   if not name.startswith("ETCD") and not name.lower().endswith("_proxy")}
     with _starting, open(folder / "cell.log", "wb") as log:
         process = subprocess.Popen(
             ["setpriv", "--pdeathsig", "KILL", "--", "./as_root.sh", sys.executable, "-m", "availability.cell", cell,
              folder, str(options.seconds), options.go_clients, options.kube_bin or ""],
-            cwd=CONFORMANCE, env=environment | {f"{store.upper()}_BIN": str(binary)}, stdout=log, stderr=log)
+            cwd=CONFORMANCE, env=ENVIRONMENT | {f"{store.upper()}_BIN": str(binary)}, stdout=log, stderr=log)
         began = time.monotonic()
         time.sleep(STAGGER_SECONDS)
     process.wait()
@@ -85,8 +88,27 @@ def run_cell(options: argparse.Namespace, store: str, cell: str) -> None:
     print(f"{store} {cell} ({time.monotonic() - began:.0f} s): {text}", file=sys.stderr)
 
 
-def main() -> int:
-    options = parse()
+def run_standby(options: argparse.Namespace) -> int:
+    """Runs the cells that need both stores at once."""
+    digest = hashlib.sha256(options.martlet.read_bytes() + options.etcd.read_bytes()
+                            + f"{options.seconds} {options.kube_bin}".encode()).hexdigest()
+    folder = options.results / f"standby-{digest[:12]}"
+    rows = {cell: folder / f"{cell}.row" for cell in options.standby_cells}
+    if not options.report and (due := [cell for cell, row in rows.items() if options.again or not row.exists()]):
+        folder.mkdir(parents=True, exist_ok=True)
+        for cell in due:
+            rows[cell].unlink(missing_ok=True)
+        subprocess.run(["setpriv", "--pdeathsig", "KILL", "--", "./as_root.sh", sys.executable, "-m",
+                        "availability.standby", folder, str(options.seconds), options.etcd, options.go_clients,
+                        options.kube_bin or "", *due],
+                       cwd=CONFORMANCE, env=ENVIRONMENT | {"MARTLET_BIN": str(options.martlet)}, check=False)
+    lines = [row.read_text() if row.exists() else f"| {cell} | | | | | not run |" for cell, row in rows.items()]
+    print("\n| On etcd; through the standby | Failed | Outage, s | No success, s | Lost leases | Verdict |",
+          "|---" * 6 + "|", *lines, sep="\n")
+    return int(not all(line.endswith("| pass |") for line in lines))
+
+
+def run_members(options: argparse.Namespace) -> int:
     # All leaders come first, which keeps the two cells of an expensive fault apart.
     order = sorted(options.cells, key=lambda cell: cell.endswith("follower"))
     jobs = [(store, cell) for store in options.stores for cell in order]
@@ -98,6 +120,12 @@ def main() -> int:
     if not options.store:
         return int(set(verdicts) != {"pass"})
     return int("FAIL" in verdicts or not all(Path(options.results, *job, "run.json").exists() for job in jobs))
+
+
+def main() -> int:
+    options = parse()
+    status = run_members(options) if options.cells else 0
+    return status | (run_standby(options) if options.standby_cells and options.store != "etcd" else 0)
 
 
 if __name__ == "__main__":

@@ -28,7 +28,7 @@ def prepare(rig: Rig, cell: str, go_clients: Path | None = None, kube_bin: Path 
     name, role = cell.split(".")
     fault = FAULTS[name](rig, role == "leader")
     fault.start_members()
-    api_server = start_api_server(rig, kube_bin) if kube_bin else ""
+    api_server = start_api_server(rig, kube_bin, rig.cluster.endpoints) if kube_bin else ""
     rig.cluster.hand_over(fault.leader())
     Probes(rig)
     gateway = GatewayClient(rig)

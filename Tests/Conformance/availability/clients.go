@@ -24,6 +24,7 @@ const interval = 200 * time.Millisecond
 
 var (
 	endpoints = flag.String("endpoints", "", "client URLs, the sick member's first")
+	name      = flag.String("name", "go", "name of the lock, and prefix of the ConfigMaps")
 	isLocal   = flag.Bool("local", false, "run only the client with one endpoint, on the member's host")
 	apiServer = flag.String("api-server", "", "URL of kube-apiserver, if there is one")
 	ca        = flag.String("cacert", "", "CA of the servers")
@@ -99,7 +100,7 @@ type object struct {
 
 func createConfigMaps(client *http.Client, url string) {
 	load("kube", func(ctx context.Context, number int) (int64, error) {
-		body := strings.NewReader(fmt.Sprintf(`{"metadata":{"name":"c%d"}}`, number))
+		body := strings.NewReader(fmt.Sprintf(`{"metadata":{"name":"%s-%d"}}`, *name, number))
 		request := must(http.NewRequestWithContext(ctx, "POST", url, body))
 		request.Header.Set("Content-Type", "application/json")
 		response, err := client.Do(request)
@@ -159,7 +160,7 @@ func main() {
 	client := must(clientv3.New(config))
 	go watch(client)
 	session := must(concurrency.NewSession(client, concurrency.WithTTL(*ttl)))
-	if err := concurrency.NewMutex(session, "/locks/go").Lock(context.Background()); err != nil {
+	if err := concurrency.NewMutex(session, "/locks/"+*name).Lock(context.Background()); err != nil {
 		log.Fatal(err)
 	}
 	<-must(client.KeepAlive(context.Background(), session.Lease()))

@@ -105,6 +105,18 @@ class FullDisk(Fault):
         self._resize(4 << 30)
 
 
+def intercept(member: Member, calls: str) -> memoryview:
+    """Makes the member start under intercept.c, and returns the fields of its control file."""
+    program, control = member.folder / "intercept", member.folder / "control"
+    run(shutil.which("cc") or "clang", "-pthread", "-o", program, Path(__file__).with_name("intercept.c"))
+    control.write_bytes(bytes(8 * len(Intercepted.FIELDS)))
+    launcher = [str(program), calls, str(control)]
+    run(*launcher, "/bin/true")  # This says why, if the kernel does not allow it.
+    member.launcher = member.launcher + launcher
+    with open(control, "r+b") as file:
+        return memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
+
+
 class Intercepted(Fault):
     """Sets one field of the control file of intercept.c."""
 
@@ -112,14 +124,7 @@ class Intercepted(Fault):
     calls, field, value = "disk", "", 1
 
     def start_members(self) -> None:
-        program, control = self.rig.folder / "intercept", self.rig.folder / "control"
-        run(shutil.which("cc") or "clang", "-pthread", "-o", program, Path(__file__).with_name("intercept.c"))
-        control.write_bytes(bytes(8 * len(self.FIELDS)))
-        with open(control, "r+b") as file:
-            self.control = memoryview(mmap.mmap(file.fileno(), 0)).cast("q")
-        launcher = [str(program), self.calls, str(control)]
-        run(*launcher, "/bin/true")  # This says why, if the kernel does not allow it.
-        self.sick.launcher = self.sick.launcher + launcher
+        self.control = intercept(self.sick, self.calls)
         self.rig.start()
 
     def begin(self) -> None:

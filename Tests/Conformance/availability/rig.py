@@ -39,8 +39,8 @@ class Rig:
         assert self.cluster.network
         self.network, self.members = self.cluster.network, self.cluster.members
         self.sick, self.other, self.healthy = self.members
-        # The certificates name the addresses, which are known only now.
-        pairs = make_cluster_certificates(self.folder / "tls", [HOST, *(member.host for member in self.members)])
+        # The certificates name the addresses, which are known only now; the last three are for a source.
+        pairs = make_cluster_certificates(self.folder / "tls", [HOST, *map(self.network.host, range(6))])
         self.certificates = self.cluster.certificates = pairs
         for member in self.members:
             member.certificates = pairs
