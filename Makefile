@@ -401,6 +401,8 @@ bench-forwarding: build
 	Tests/Conformance/tools.sh --etcd
 	$(PYTHON) Benchmarks/forwarding.py --martlet $(MARTLET) --kube-bin '$(KUBE_BIN)' \
 	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' --etcdctl '$(MARTLET_TOOLS)/bin/etcdctl-3.5' $(BENCH)
+	$(if $(BENCH),,cd Tests/Conformance && KUBE_BIN='$(abspath $(KUBE_BIN))' $(PYTEST) -q -s -m slow \
+	    test_rollback_manual.py test_forwarding_history.py)
 
 bench-quota: build
 	Tests/Conformance/tools.sh

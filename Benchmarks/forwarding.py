@@ -9,7 +9,7 @@ Each part has new clusters:
             writes for under 1 s; no request fails, no object is lost, no watch ends, and no election changes hands.
   latency   A client alternates between an API server on etcd and one on the standby, beside the same load.
             Goal: its mean write latency through the standby is at most twice that on etcd.
-  rollback  A promoted Martlet with 1 GB of values returns to etcd, and a client measures the write outage.
+  rollback  A promoted Martlet with 1 GB of values returns to etcd by hand, and a client measures the write outage.
             Goals: no write is lost, and none fails outside of that outage.
 
 Needs root, ip and nft, and runs in a network namespace of its own. The exit status is 1 if a goal is missed.

@@ -1,6 +1,6 @@
 """test_forwarding_history.py: clients of an etcd and of its forwarding standby see one linearizable store.
 
-Belongs here: kills, partitions and a promotion at random, and the check of the recorded calls.
+Belongs here: kills, partitions, a promotion and a rollback at random, and the check of the recorded calls.
 Every write is a transaction that reads its key first, and has a value of its own. Revisions therefore give the only
 possible order, and the check is that this order agrees with real time, with each result, and with a watch.
 MARTLET_SEED repeats the faults of a run, and ETCD_3_7 names a newer etcd.
@@ -47,7 +47,10 @@ class Clients:
         self.floor, self.lock, self.done = 0, threading.Lock(), threading.Event()
         self.threads = [threading.Thread(target=self.repeat, args=(work, number))
                         for number, work in enumerate([self.watch] + [self.call] * 6)]
-        stack.callback(self.stop)
+        self.stack = stack
+
+    def start(self):
+        self.stack.callback(self.stop)
         for thread in self.threads:
             thread.start()
 
@@ -155,6 +158,7 @@ def test_both_sides_see_one_store_through_faults_and_a_promotion(faults):
     with ExitStack() as stack:
         source, standby = start_sites(stack)
         clients = Clients(stack, [source, standby.members])
+        clients.start()
         for _ in range(faults):
             clients.progress()
             disturb(choices.choice(source + standby.members), standby.network, choices)
@@ -175,3 +179,32 @@ def test_both_sides_see_one_store_through_faults_and_a_promotion(faults):
         assert former == history[:len(former)] and len(former) < len(history)
         clients.verify(history)
         print(f"{len(clients.calls)} calls and {len(clients.errors)} errors, {len(former)} of {len(history)} on etcd")
+
+
+@pytest.mark.parametrize("faults", [1, pytest.param(8, marks=pytest.mark.slow)])
+def test_clients_see_one_store_through_faults_during_a_rollback(faults):
+    seed = int(os.environ.get("MARTLET_SEED") or random.getrandbits(32))
+    print(f"MARTLET_SEED={seed}")
+    choices = random.Random(seed)
+    with ExitStack() as stack:
+        # The former source has a state of the promoted cluster, as a restored etcd would.
+        source, standby = start_sites(stack)
+        at = f"--endpoints={standby.endpoints}"
+        martlet("forward", "off", at)
+        wait_until(lambda: martlet("promote", "--quiet-period=1s", at, status=None).returncode == 0, "the promotion")
+        clients = Clients(stack, [standby.members, source])
+        both, clients.sides = clients.sides, clients.sides[:1]
+        clients.start()
+        for _ in range(faults):
+            clients.progress()
+            with subprocess.Popen([binary(), "rollback", "--yes", at]) as command:
+                time.sleep(choices.uniform(0, 3))
+                disturb(choices.choice(source + standby.members * 2), standby.network, choices)
+                command.kill()
+        wait_until(lambda: martlet("rollback", "--yes", at, status=None).returncode == 0, "the rollback", 180)
+        clients.sides = both
+        clients.progress()
+        clients.stop()
+        history = history_of(source[0])
+        assert history_of(standby.members[standby.leader()])[:len(history)] == history
+        clients.verify(history)

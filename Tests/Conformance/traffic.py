@@ -1,0 +1,76 @@
+"""traffic.py: clients that write, read and renew a lock's lease, and of whose requests none may fail.
+
+Belongs here: their threads and the final check. Never here: clients that expect faults (test_forwarding_history.py).
+"""
+
+from __future__ import annotations
+
+import itertools
+import threading
+import time
+from collections.abc import Callable
+
+from client import Client
+from cluster import wait_until
+
+LOCK_SECONDS = 30
+
+
+class Traffic:
+    def __init__(self, clients: list[Client], pause: float = 0.05) -> None:
+        self.clients, self.pause, self.done = clients, pause, threading.Event()
+        self.threads: list[threading.Thread] = []
+        self.failures: list[Exception] = []
+        self.calls: list[tuple[float, float]] = []
+        self.written: dict[bytes, int] = {}
+        self.numbers = itertools.count()
+        self.lease = clients[0].grant(LOCK_SECONDS).ID
+        clients[0].put(b"/lock", lease=self.lease)
+
+    def __enter__(self) -> Traffic:
+        self.stream = self.clients[-1].keepalive()
+        self.repeat(self._renew)
+        for client in self.clients:
+            self.repeat(lambda client=client: self._write(client))
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.done.set()
+        for thread in self.threads:
+            thread.join()
+        self.stream.close()
+
+    def _renew(self) -> None:
+        assert self.stream.ping(self.lease).TTL == LOCK_SECONDS
+
+    def _write(self, client: Client) -> None:
+        key = b"/traffic/%d" % next(self.numbers)
+        self.written[key] = client.put(key).header.revision
+        assert client.get(key).mod_revision == self.written[key]
+
+    def repeat(self, call: Callable[[], object]) -> None:
+        def run() -> None:
+            while not self.done.wait(self.pause):
+                start = time.monotonic()
+                try:
+                    call()
+                except Exception as error:
+                    return self.failures.append(error)
+                self.calls.append((start, time.monotonic()))
+        self.threads.append(threading.Thread(target=run))
+        self.threads[-1].start()
+
+    def progress(self) -> None:
+        count = len(self.written)
+        wait_until(lambda: self.failures or len(self.written) > count + 20, "more writes")
+        assert not self.failures
+
+    def slowest(self, since: float) -> float:
+        return max(end - start for start, end in self.calls if end >= since)
+
+    def verify(self, client: Client) -> None:
+        """Every write must be there exactly once, with its revision, and so must the lock."""
+        assert not self.failures
+        found = client.prefix(b"/traffic/").kvs
+        assert {kv.key: kv.create_revision for kv in found if kv.version == 1} == self.written
+        assert client.get(b"/lock").lease == self.lease
