@@ -69,7 +69,7 @@ extension Survey {
         guard sourceAlarms.isEmpty else {
             return Finding(
                 .sourceAlarm, .critical,
-                "The source has a \(sourceAlarms.joined(separator: " and a ")) alarm, so writes through the standby fail.",
+                "The source has a \(sourceAlarms.joined(separator: " and a ")) alarm, so forwarded writes fail.",
                 evidence: evidence,
                 fix: (sourceAlarms.contains(AlarmType.corrupt.name)
                     ? "Replace the source's corrupt member" : advice)
