@@ -14,16 +14,12 @@ extension Replica {
         pipeline.canStartBatch(isSoleVoter: status.leadsAsSoleVoter, now: now)
     }
 
-    /// Whether the next batch must wait for checkpoints or a rollback to catch up, or for a reader to release pages.
+    /// Whether the next batch must wait for checkpoints to catch up, or for a reader to release pages.
     var isThrottled: Bool {
         let isBlockedByReader = resources.pageMemory.isBlockedByReader
         leadership?.note(isBlockedByReader: isBlockedByReader, now: now)
         return resources.delaysBatch(after: pipeline.lastBegun) || isBlockedByReader
-            || resources.waitsForPageMemory() || pacedRequestsMax == 0
-    }
-
-    private var pacedRequestsMax: Int {
-        tip?.executor.pacedRequestsMax(afterMilliseconds: now.since(pipeline.lastBegun)) ?? .max
+            || resources.waitsForPageMemory()
     }
 
     /// Executes queued requests in batches, until a limit on uncommitted batches or on memory is reached.
@@ -88,11 +84,14 @@ extension Replica {
 
     /// Takes the requests for the next batch; a membership change forms its own batch.
     private func takeBatchRequests(for executor: Executor, onlyLight: Bool) -> RequestQueue.Batch {
-        let countMax = min(ReplicaLimits.requestsPerBatchMax, pacedRequestsMax)
+        var countMax = ReplicaLimits.requestsPerBatchMax
         let bytesMax = resources.capacity.budget.batchBytes
         if onlyLight { return backlog.takeLightBatch(countMax: countMax, bytesMax: bytesMax) }
         backlog.usage.beginRound()
         if backlog.isContended { backlog.reorder() }
+        if let rate = executor.pacedWritesPerSecond {
+            countMax = min(countMax, backlog.applyPace(perSecond: rate, now: now))
+        }
         while true {
             if mayChangeMembers, let change = leadership?.takePostponed() {
                 return ([change], change.byteCount)

@@ -21,6 +21,7 @@ struct RequestQueue {
     /// Whether the last batch reached a limit on time or bytes, so that the order of requests matters.
     var isContended = false
     private var putsOldestFirst = false
+    private var pace = WritePace()
 
     static let retainedBytesMax = 1 << 20
 
@@ -89,6 +90,19 @@ struct RequestQueue {
         guard !light.isEmpty else { return ([], 0) }
         moveFirst(light)
         return takeBatch(countMax: light.count, bytesMax: bytesMax)
+    }
+
+    /// Moves the requests that a rollback's pace admits to the front, and returns their number.
+    mutating func applyPace(perSecond rate: UInt64, now: Tick) -> Int {
+        // A fence must neither wait nor be overtaken.
+        guard movable.count == count else { return count }
+        var admitted: [Int] = []
+        for index in start..<items.count {
+            items[index].waitingSince = min(items[index].waitingSince, now)
+            if pace.admits(items[index], perSecond: rate, now: now) { admitted.append(index) }
+        }
+        if !admitted.isEmpty { moveFirst(admitted[...]) }
+        return admitted.count
     }
 
     /// Puts the queue into fair order.

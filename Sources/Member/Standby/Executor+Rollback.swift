@@ -9,9 +9,6 @@ internal import Raft
 internal import Storage
 
 extension Executor {
-    /// The longest pause between two batches, and the longest for which unused requests accumulate.
-    private static let paceMilliseconds: UInt64 = 200
-
     /// Whether the cluster is read-only, or holds its writes for a rollback.
     var refusesWrites: Bool {
         #if SIMULATION
@@ -29,12 +26,10 @@ extension Executor {
         return standby.rollback.isActive && compacted > standby.rollback.keptAfter
     }
 
-    /// How many requests a batch may have this long after the last one, so that etcd catches up with the writers.
-    func pacedRequestsMax(afterMilliseconds elapsed: UInt64) -> Int {
-        let rate = standby.rollback.writesPerSecond
-        guard rate > 0, isSwitchingBack else { return .max }
-        return elapsed < Self.paceMilliseconds
-            ? Int(rate * elapsed / 1000) : max(1, Int(rate * Self.paceMilliseconds / 1000))
+    /// The rate of `WritePace`; nil unless the writers are slowed.
+    var pacedWritesPerSecond: UInt64? {
+        standby.rollback.writesPerSecond > 0 && isSwitchingBack
+            ? standby.rollback.writesPerSecond : nil
     }
 
     var isSwitchingBack: Bool {
@@ -75,6 +70,7 @@ extension Executor {
     func endRollback(_ reason: String) {
         allowForHeldRenewals()
         (standby.rollback.stage, standby.rollback.reason) = (.none, reason)
+        (standby.unreachableTerm, standby.volunteer) = (0, 0)
         standby.refuseTask(reason)
     }
 
