@@ -125,6 +125,9 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case readOnly = "etcdserver: the cluster is read-only"
     case standbyIncomplete = "etcdserver: this standby has not finished copying its source"
     case rollbackInProgress = "etcdserver: users and roles cannot change during a rollback"
+    case sourceAlarm = "etcdserver: this alarm is the source's: disarm it there"
+    case leaseTooLarge =
+        "etcdserver: the lease has more keys than this standby could delete at once"
     case canceled = "etcdserver: request canceled"
     case deadlineExceeded = "etcdserver: context deadline exceeded"
     /// The client's deadline expired, or a proposal timed out while no leader was known (rule G8).
@@ -159,7 +162,8 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
             .downgradeInProgress, .noDowngradeInProgress, .notLeader, .notCapable,
             .notSupportedForLearner, .rootUserNotFound, .rootRoleNotGranted, .userExists,
             .userNotFound, .roleExists, .roleNotFound, .roleNotGranted, .permissionNotGranted,
-            .authNotEnabled, .v2AuthEnabled, .readOnly, .standbyIncomplete, .rollbackInProgress:
+            .authNotEnabled, .v2AuthEnabled, .readOnly, .standbyIncomplete, .rollbackInProgress,
+            .sourceAlarm, .leaseTooLarge:
             .failedPrecondition
         case .compacted, .futureRevision, .leaseTTLTooLarge:
             .outOfRange

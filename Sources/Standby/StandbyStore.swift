@@ -180,7 +180,8 @@ final class StandbyStore {
                 "a change of the source after revision \(revision) does not fit the standby's keys")
         case .failure(EtcdError.requestTooLarge.status):
             throw .blocked(
-                "a change after revision \(revision) exceeds the memory limit of a member of the standby"
+                "a change after revision \(revision) exceeds the memory limit of a member of the standby: raise "
+                    + "--martlet-memory-limit, or that of its cgroup"
             )
         case .notTaken, .failure(EtcdError.leaderChanged.status),
             .failure(EtcdError.canceled.status):

@@ -71,6 +71,11 @@ struct ErrorMapTests {
         (.authNotEnabled, 9, "etcdserver: authentication is not enabled"),
         (.readOnly, 9, "etcdserver: the cluster is read-only"),
         (.rollbackInProgress, 9, "etcdserver: users and roles cannot change during a rollback"),
+        (.sourceAlarm, 9, "etcdserver: this alarm is the source's: disarm it there"),
+        (
+            .leaseTooLarge, 9,
+            "etcdserver: the lease has more keys than this standby could delete at once"
+        ),
         (.standbyIncomplete, 9, "etcdserver: this standby has not finished copying its source"),
         (
             .v2AuthEnabled, 9,

@@ -26,13 +26,17 @@ package struct DeletionGauge {
         switch body {
         case .deleteRange(let request): try gauge.charge([.deleteRange(request)], keys)
         case .txn(let request): try gauge.charge([.txn(request)], keys)
-        case .leaseRevoke(let request):
-            try keys.forEachKey(ofLease: request.id, limit: keyCount + 1) { key, _ in
-                gauge.charge(key)
-            }
+        case .leaseRevoke(let request): return try size(ofLease: request.id, in: keys) != nil
         default: break
         }
         return gauge.hasRoom
+    }
+
+    /// The number of a lease's keys; nil if their deletion would not fit.
+    package func size(ofLease id: Int64, in keys: KeyReader) throws(StorageError) -> Int? {
+        var gauge = self
+        try keys.forEachKey(ofLease: id, limit: keyCount + 1) { key, _ in gauge.charge(key) }
+        return gauge.hasRoom ? keyCount - gauge.keyCount : nil
     }
 
     private mutating func charge(_ key: UnsafeRawBufferPointer) {

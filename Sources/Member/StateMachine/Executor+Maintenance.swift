@@ -72,7 +72,7 @@ extension Executor {
             }
         case .deactivate:
             guard alarms.contains(row) || !sourceAlarms.contains(row) else {
-                throw .refused(.readOnly)
+                throw .refused(.sourceAlarm)
             }
             if alarms.contains(row) {
                 try storing { () throws(StorageError) in

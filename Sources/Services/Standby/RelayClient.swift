@@ -27,6 +27,7 @@ final class RelayClient {
     private let barrier: SourceBarrier
     private let deliver: (LoopMessage) -> Void
     private let pending: QueueShare
+    private var leaseGrowth = LeaseGrowth()
     /// The requests that the leader has refused because of a rollback.
     private var held: [(request: ReplicaRequest, call: any ServiceCall, ticket: CallTicket)] = []
 
@@ -192,10 +193,11 @@ final class RelayClient {
     {
         let gauge = DeletionGauge(
             MemoryBudget(limitBytes: memoryBytes > 0 ? Int(memoryBytes) : nil))
-        let fits = try context.reading { (keys, _) throws(StorageError) in
-            try gauge.admits(body, in: keys)
+        let refusal = try context.reading { (keys, _) throws(StorageError) -> EtcdError? in
+            guard try gauge.admits(body, in: keys) else { return .requestTooLarge }
+            return try leaseGrowth.admits(body, by: gauge, in: keys) ? nil : .leaseTooLarge
         }
-        guard fits else { throw CallFailure(.requestTooLarge) }
+        if let refusal { throw CallFailure(refusal) }
     }
 
     /// Repeats a compaction on the standby, which would otherwise need more space than its source.
