@@ -129,6 +129,11 @@ package struct Diagnosis {
         switch (state, survey.tolerance) {
         case (.unknown, _): "unknown, no member could be asked"
         case (.unavailable, _): "unavailable, no quorum"
+        case (.degraded, _)
+        where findings.contains {
+            [.forwarding, .sourceAlarm].contains($0.kind) && $0.impact == .critical
+        }:
+            "degraded, forwarded writes fail"
         case (_, 0): "\(state.rawValue), tolerates no failure"
         case (_, let count): "\(state.rawValue), tolerates \(Units.count(count, "failure"))"
         }
@@ -153,6 +158,7 @@ package struct Diagnosis {
         if !survey.isFollowing(member) { return "no leader" }
         if survey.isLagging(member) { return "lagging" }
         if report.has(.turnsClientsAway) { return "not serving" }
+        if report.state == .cannotRelay { return "cannot forward" }
         return member.clientFailure.map { "up, but \($0.fault.label)" } ?? "up"
     }
 

@@ -89,7 +89,9 @@ extension Survey {
         return Finding(
             .rollback, .risk,
             "A rollback to etcd is in progress, and keeps the history after revision \(rollback.keptAfter).",
-            evidence: rollback.reason.isEmpty ? [] : [rollback.reason],
+            evidence: rollback.isVerified
+                ? ["etcd has that revision, and gets the later ones."]
+                : [rollback.reason].filter { !$0.isEmpty },
             fix:
                 "Finish it with \"martlet rollback\", or end it with \"martlet rollback --cancel\"."
         )
@@ -108,6 +110,8 @@ extension Survey {
         return Finding(
             .forwarding, evidence.count < reporting.count ? .degradation : .critical,
             "Writes through the standby fail.", evidence: evidence,
-            fix: "Correct the cause, or point the standby's clients at the source.")
+            fix:
+                "Correct the cause. If the source serves, you can point the standby's clients at it."
+        )
     }
 }
