@@ -32,10 +32,7 @@ package final class SourceFollower {
     private var checkedRevision: Int64 = 0
     /// How many endpoints have failed the current task.
     private var taskFailures = (task: UInt64(0), count: 0)
-    /// Since when no endpoint has responded, and how many have been tried; nil if the last one did.
-    private var unreached: (since: Tick, count: Int)?
-    /// How many endpoints have been tried since another member volunteered.
-    private var finalAttempts = 0
+    private var succession: Succession
     /// When a connection last failed, unless another failure has followed.
     private var disconnected: Tick? = Tick(milliseconds: 0)
     private var userChecks = Schedule(milliseconds: 10_000, pauseFactor: 0)
@@ -48,6 +45,7 @@ package final class SourceFollower {
     ) {
         store = StandbyStore(options, pages, status: status, term: term, host: host)
         (comparison, endpoints) = (Comparison(store), SourceEndpoints(store))
+        succession = Succession(store)
     }
 
     package var term: Term { store.term }
@@ -58,7 +56,11 @@ package final class SourceFollower {
     package func step() -> UInt64 {
         do throws(StandbyFailure) {
             try store.reload()
-            if session == nil { try seekSuccessor() }
+            if session == nil, [.copying, .following].contains(store.record.phase) {
+                try succession.step(
+                    endpointCount: endpoints.count,
+                    patienceMilliseconds: Self.unreachableMilliseconds)
+            }
             if isOn, store.record.rollback.isActive { return try advanceRollback() }
             rollback = nil
             try isOn ? advance() : refuseTask("this cluster's leader lacks --martlet-standby-of")
@@ -85,7 +87,7 @@ package final class SourceFollower {
             endpoints.move(to: contact.endpoint)
             backoff.nextAttempt = now
         }
-        guard store.task != nil || hasVolunteer || now >= backoff.nextAttempt else {
+        guard store.task != nil || succession.hasVolunteer || now >= backoff.nextAttempt else {
             if let contact, disconnected == nil { try checkUsers(at: contact.endpoint) }
             return
         }
@@ -141,13 +143,11 @@ package final class SourceFollower {
         else {
             throw .failed("the standby has a NOSPACE alarm: raise its quota, or free disk space")
         }
-        unreached = (unreached?.since ?? now, (unreached?.count ?? 0) + 1)
-        finalAttempts = hasVolunteer ? finalAttempts + 1 : 0
+        succession.noteAttempt()
         let (source, header) = try endpoints.connect { (source) throws(StandbyFailure) in
             if store.record.phase == .demoted { try requireSuccessor(source) }
         }
-        unreached = nil
-        if store.record.unreachableTerm != 0 { try store.apply(.reachability(true)) }
+        try succession.noteSuccess()
         session = try SessionStart(store: store, comparison: comparison).run(source, at: header)
         (checkedRevision, store.progress.isReplaced) = (0, false)
     }
@@ -166,34 +166,6 @@ package final class SourceFollower {
                 "that cluster is demoted too, without later revisions: cancel the demotion of the one that served last"
             )
         }
-    }
-
-    // MARK: another leader
-
-    private var hasVolunteer: Bool {
-        store.record.unreachableTerm == term.rawValue && store.record.volunteer != 0
-    }
-
-    /// Asks the other members to try the source if this one cannot reach it, and makes a volunteer the leader.
-    private func seekSuccessor() throws(StandbyFailure) {
-        guard [.copying, .following].contains(store.record.phase) else { return }
-        if hasVolunteer {
-            guard !isOn || finalAttempts >= endpoints.count else { return }
-            let volunteer = MemberID(store.record.volunteer)
-            try store.apply(.reachability(false))
-            finalAttempts = 0
-            #if SIMULATION
-                if StandbyBug.volunteerIgnored.isPlanted { return }
-            #endif
-            return store.host.submit(.moveLeader(to: volunteer))
-        }
-        let isUnreachable = unreached.map {
-            now.since($0.since) >= Self.unreachableMilliseconds && $0.count >= endpoints.count
-        }
-        guard !isOn || isUnreachable == true, store.record.unreachableTerm != term.rawValue else {
-            return
-        }
-        try store.apply(.reachability(false))
     }
 
     // MARK: after a promotion
@@ -238,7 +210,8 @@ package final class SourceFollower {
         }
         var reason = "\(endpoints.current): \(failure)"
         // With TLS 1.3, a server that wants a client certificate may just close the connection.
-        if case .disconnected = failure, store.record.sourceClusterID == 0, unreached != nil,
+        if case .disconnected = failure, store.record.sourceClusterID == 0,
+            !succession.hasReachedSource,
             endpoints.current.scheme.isSecure,
             store.options.settings.certFile.isEmpty
         {
@@ -246,7 +219,7 @@ package final class SourceFollower {
         }
         let contact = store.status.relay.condition.contact
         // A contact with the member that has just failed may be out of date; one with another member is tried once.
-        let isElsewhere = contact?.endpoint != endpoints.current && unreached == nil
+        let isElsewhere = contact?.endpoint != endpoints.current && succession.hasReachedSource
         let mayHurry = failure.isOutage && store.cost.milliseconds < Self.cheapMilliseconds
         disconnected = mayHurry ? (isElsewhere ? Tick(milliseconds: 0) : now) : nil
         endpoints.advance()

@@ -1,5 +1,5 @@
 // SourceScout.swift: lets a member that can reach the source take over from a leader that cannot.
-// Belongs here: the other members' part. Never here: the leader's part (SourceFollower.swift).
+// Belongs here: the other members' part. Never here: the leader's part (Succession.swift).
 //
 // The leader records that it cannot reach the source. Only then do the other members try, and one that succeeds
 // volunteers. The leader tries once more and then transfers its leadership, so an outage of the source moves nothing.
@@ -13,6 +13,8 @@ package import Storage
 /// Runs during one Raft term on a member that does not lead; confined to one thread, on which it blocks.
 package final class SourceScout {
     private static let pauseMilliseconds: UInt64 = 5000
+    /// The leases of a restored etcd run from its start, and it has no clients to protect.
+    private static let rollbackPauseMilliseconds: UInt64 = 500
 
     private let store: StandbyStore
     private let member: MemberID
@@ -38,7 +40,10 @@ package final class SourceScout {
                 return
             }
             let clusterID = try endpoints.connect().header.clusterID
-            guard store.record.phase == .copying || clusterID == store.record.sourceClusterID else {
+            // A rollback needs any etcd but the former source.
+            let isExpected =
+                (clusterID == store.record.sourceClusterID) != store.record.rollback.isActive
+            guard store.record.phase == .copying || isExpected else {
                 throw .failed("the endpoint leads to another cluster")
             }
             let request = StandbyRequest.with {
@@ -50,6 +55,10 @@ package final class SourceScout {
             // The leader reports the failure to reach the source.
             endpoints.advance()
             backoff.failed(at: store.host.now, cost: store.cost, endpointCount: endpoints.count)
+            if store.record.rollback.isActive {
+                backoff.nextAttempt = store.host.now.advanced(
+                    milliseconds: Self.rollbackPauseMilliseconds)
+            }
         }
         store.cost = SourceCost()
     }

@@ -161,6 +161,14 @@ def test_it_asks_first_and_ends_by_a_cancellation_or_its_limit(make):
     sides.ours.compact(sides.ours.put(b"/k").header.revision, physical=True)
 
 
+def test_one_member_does_not_pass_for_a_cluster_whose_others_are_late(make):
+    sides = make(count=2)
+    sides.save()
+    sides.restore()
+    sides.etcds[1].stop()
+    refused("rollback", "--yes", sides.at, saying="a cluster of one member")
+
+
 def test_it_waits_while_the_former_source_runs():
     with Server(executable=tool("etcd-3.5")) as etcd, Server([f"--martlet-standby-of={etcd.url}"]) as server:
         wait_until(lambda: "following the source" in server.log(), "the copy")

@@ -32,6 +32,8 @@ extension StandbySimulation {
             faults = (false, false)
         case .lateRevision: network.slowWrite = (3000, true)
         case .directWrite:
+            // Only another member can find that out.
+            cutOffMember = standby.world.leader
             source.call(.put, PutRequest.with { $0.key = "direct" })
             try run(until: "refusal") {
                 try require(

@@ -52,7 +52,7 @@ extension SourceClient {
         try !leases([store.record.witness.lease]).isEmpty
     }
 
-    /// Names another endpoint that lacks the new witness; one that is down is checked when it is first used.
+    /// Names another endpoint that lacks the new witness; a member that is down is checked when it is first used.
     func findSeparateCluster() throws(StandbyFailure) -> String? {
         for other in store.options.settings.endpoints where other != endpoint {
             do throws(StandbyFailure) {
@@ -64,6 +64,12 @@ extension SourceClient {
                 }
             } catch {
                 guard error.isTransient else { throw error }
+                // Clients will use that endpoint too. grpc-proxy lists only itself, without a header.
+                let list: SourceMembers = try call(.memberList)
+                guard list.members.count == 1, list.header.clusterID != 0 else { continue }
+                return
+                    "\(endpoint) is a cluster of one member, and \(other) does not respond: restore etcd with one "
+                    + "--initial-cluster for all members, or correct --martlet-standby-of"
             }
         }
         return nil

@@ -108,16 +108,19 @@ package final class SourceRelay {
     }
 
     private func publishCondition() {
+        let contact = links.ready.flatMap { link in
+            link.heartbeat.map { RelayCondition.Contact(link.endpoint, sent: $0.sent) }
+        }
         guard record.relay.isOn else {
-            return (status.relay.condition, assessment) = (RelayCondition(), .init())
+            var condition = RelayCondition()
+            if needsLink { condition.contact = contact }
+            return (status.relay.condition, assessment) = (condition, .init())
         }
         let former = status.relay.condition
         var condition = assessment.condition(
             with: obstacle(to: .put), mayMissEvents: !links.period.isConnected || isLagging,
             now: host.now)
-        if let link = links.ready, let heartbeat = link.heartbeat {
-            condition.contact = RelayCondition.Contact(link.endpoint, sent: heartbeat.sent)
-        }
+        condition.contact = contact
         if record.relays {
             condition.sourceAlarms = links.current?.status?.alarms ?? former.sourceAlarms
             condition.sourceBytes = links.current?.status?.databaseBytes ?? former.sourceBytes

@@ -20,6 +20,7 @@ final class Rollback {
     let number: UInt64
     private let store: StandbyStore
     private var endpoints: SourceEndpoints
+    private var succession: Succession
     private var nextAttempt = Tick(milliseconds: 0)
     private var session: RollbackSession?
     private var recorded = Tick(milliseconds: 0)
@@ -29,6 +30,7 @@ final class Rollback {
     )
 
     init(_ store: StandbyStore) {
+        succession = Succession(store)
         (self.store, number, endpoints) = (
             store, store.record.rollback.number, SourceEndpoints(store)
         )
@@ -95,7 +97,11 @@ final class Rollback {
             try store.recordRollback(number) { $0.stage = .waiting }
         }
         guard now >= nextAttempt else { return try store.wait() }
+        // Each member may know only the etcd on its own host, and that of the leader may be the last to start.
+        try succession.step(endpointCount: endpoints.count, patienceMilliseconds: 0)
+        succession.noteAttempt()
         let (source, header) = try endpoints.connect()
+        try succession.noteSuccess()
         let session = RollbackSession(store, source, at: header, number: number)
         try session.verify()
         (self.session, recorded, trend) = (
@@ -110,11 +116,13 @@ final class Rollback {
                 ($0.stage, $0.reason) = (.none, "\(failure)")
             }
         }
-        // While etcd is down, one endpoint speaks for all, so that the reason does not change all the time.
+        // A member that responds is kept, and otherwise one endpoint speaks for all, so that the reason is steady.
         let isNews =
             store.record.rollback.reason.isEmpty || !failure.isOutage || endpoints.isAtFirst
         let reason = isNews ? "\(endpoints.current): \(failure)" : store.record.rollback.reason
-        endpoints.advance()
+        if !succession.hasReachedSource || store.record.rollback.stage != .waiting {
+            endpoints.advance()
+        }
         let pauses = Self.retryMilliseconds
         nextAttempt = now.advanced(milliseconds: failure.isOutage ? pauses.outage : pauses.refusal)
         try store.recordRollback(number) { ($0.stage, $0.reason) = (.waiting, reason) }

@@ -87,8 +87,9 @@ final class RollbackSession: UrgentWork {
                 "\(source.endpoint) is at revision \(position), and this cluster keeps its history only after "
                     + "\(keptAfter): \(Self.restoreAdvice)")
         }
-        try leases.load()
         store.urgentWork = self
+        try leases.load()
+        try requireMembers()
         try requireVersion()
         try store.recordRollback(number) {
             ($0.stage, $0.reason, $0.keptAfter) = (.comparing, "", min($0.keptAfter, position))
@@ -126,12 +127,19 @@ final class RollbackSession: UrgentWork {
         }
     }
 
+    private func requireMembers() throws(StandbyFailure) {
+        let members = (try source.call(.memberList) as SourceMembers).members
+        if let late = members.first(where: \.clientURLs.isEmpty) {
+            throw .failed("the member at \(late.peerURLs.joined(separator: ",")) has not started")
+        }
+    }
+
     private func requireVersion() throws(StandbyFailure) {
         guard try source.authStatus() == nil else { return }
         guard (try source.call(.status) as SourceStatus).release >= (3, 5, 0) else {
             throw .blocked("a rollback needs etcd 3.5 or later")
         }
-        throw .failed("its cluster's version is below 3.5 until all its members have started")
+        throw .failed("its members have not agreed on version 3.5 yet")
     }
 
     private func compareUsers() throws(StandbyFailure) {

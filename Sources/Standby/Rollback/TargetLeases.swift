@@ -4,32 +4,42 @@
 
 internal import Etcd
 internal import Member
+internal import Storage
 
 final class TargetLeases {
     /// etcd raises a TTL to one and a half election timeouts, and allows a timeout of up to 50 s.
     private static let raisedSecondsMax: Int64 = 75
+    private static let renewalsPerPassMax = 500
 
     private let source: SourceClient
     /// The leases that etcd has; iterated only in sorted order.
-    private var known: [Int64: (seconds: Int64, due: Tick)] = [:]
+    private var known: [Int64: (seconds: Int64, due: Tick, expiry: Tick)] = [:]
     private var nextRenewal = Tick(milliseconds: .max)
 
     init(_ source: SourceClient) { self.source = source }
 
     private var now: Tick { source.store.host.now }
 
-    /// Lists and renews all of etcd's leases.
-    func load() throws(StandbyFailure) { try renew(try source.leaseIDs()) }
+    /// Lists and renews all of etcd's leases, the shortest first.
+    func load() throws(StandbyFailure) {
+        let ours = Dictionary(
+            uniqueKeysWithValues: try source.store.leases().map { ($0.id, $0.timeToLive) })
+        try renew(try source.leaseIDs().map { (ours[$0] ?? 0, $0) }.sorted(by: <).map(\.1))
+    }
 
     func renewAll() throws(StandbyFailure) { try renew(known.keys.sorted()) }
 
-    /// Returns whether a renewal was due.
+    /// Renews some of the leases that are due, those first that would expire first; returns whether any was due.
     func renewDue() throws(StandbyFailure) -> Bool {
         guard now >= nextRenewal else { return false }
         // Renewing a little early lets many leases share one pass.
-        let soon = now.advanced(milliseconds: 250)
-        try renew(known.filter { $0.value.due <= soon }.keys.sorted())
-        nextRenewal = known.values.map(\.due).min() ?? Tick(milliseconds: .max)
+        let (start, soon) = (now, now.advanced(milliseconds: 250))
+        let due = known.compactMap { $1.due <= soon ? ($1.expiry, $0) : nil }.sorted(by: <)
+        try renew(due.prefix(Self.renewalsPerPassMax).map(\.1))
+        // The replay gets a fifth of the time even if renewals are always due.
+        nextRenewal = max(
+            known.values.map(\.due).min() ?? Tick(milliseconds: .max),
+            now.advanced(milliseconds: now.since(start) / 4))
         return true
     }
 
@@ -48,9 +58,10 @@ final class TargetLeases {
             for (id, lease) in zip(
                 step, try source.pipeline(method, step.map(request)) as [SourceLease])
             {
-                let due = sent.advanced(
-                    milliseconds: UInt64(clamping: min(lease.remaining, 3600)) * 250)
-                known[id] = lease.remaining > 0 ? (lease.remaining, due) : nil
+                let life = UInt64(clamping: min(lease.remaining, 3600)) * 1000
+                let due = sent.advanced(milliseconds: life / 4)
+                known[id] =
+                    life > 0 ? (lease.remaining, due, sent.advanced(milliseconds: life)) : nil
                 nextRenewal = min(nextRenewal, due)
             }
         }

@@ -61,7 +61,9 @@ struct Heartbeat {
     func isOverdue(at endpoint: EndpointURL, _ store: StandbyStore) -> Bool {
         guard let since = unconfirmedSince else { return false }
         let (waited, doublings) = (store.host.now.since(since), min(store.silenceCount, 3))
-        guard store.record.relays else { return waited >= Self.silenceMilliseconds << doublings }
+        guard store.record.relays || store.record.rollback.isVerified else {
+            return waited >= Self.silenceMilliseconds << doublings
+        }
         guard waited < Self.silenceMillisecondsMax else { return true }
         guard let contact = store.status.relay.condition.contact else { return false }
         // A new session takes several round trips, so the slower the source is, the longer the old one is kept.
