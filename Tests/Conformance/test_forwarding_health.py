@@ -100,8 +100,8 @@ def test_a_deletion_that_the_standby_could_not_apply_is_not_sent(stack):
             call()
     with pytest.raises(grpc.RpcError, match="lease has more keys"):
         ours.txn(success=[op_put(b"/more", lease=lease)])
+    ours.put(b"/00/0" + b"k" * 800, b"updated", lease=lease)
     assert [ours.delete(b"/", b"/%d" % end).deleted for end in (1, 2, 3)] == [1000] * 3
-    ours.put(b"/more", lease=lease)
 
 
 def test_a_user_renews_a_lease_through_a_full_standby(stack):

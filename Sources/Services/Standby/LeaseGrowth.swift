@@ -10,36 +10,56 @@ struct LeaseGrowth {
     /// A lease is measured again after it may have grown by this fraction, which all loops together cannot double.
     private static let keysPerUnmeasuredPut = 64
     private static let leasesMax = 10_000
+    private static let refusalMilliseconds: UInt64 = 1000
 
-    /// How many more puts each large lease gets before it is measured; never iterated.
-    private var allowances: [Int64: Int] = [:]
+    private enum Verdict {
+        case room(puts: Int)
+        case full(until: Tick)
+    }
 
-    mutating func admits(_ body: ReplicaRequest.Body, by gauge: DeletionGauge, in keys: KeyReader)
-        throws(StorageError) -> Bool
-    {
-        var puts: [Int64: Int] = [:]
-        if case .put(let request) = body { Self.count([.put(request)], &puts) }
-        if case .txn(let request) = body { Self.count([.txn(request)], &puts) }
-        if allowances.count > Self.leasesMax { allowances = [:] }
-        for (lease, count) in puts.sorted(by: <) {
-            var allowance = allowances[lease, default: 0] - count
-            if allowance < 0 {
-                guard let size = try gauge.size(ofLease: lease, in: keys) else { return false }
-                allowance = size / Self.keysPerUnmeasuredPut
+    /// Only for large leases; never iterated.
+    private var verdicts: [Int64: Verdict] = [:]
+
+    mutating func admits(
+        _ body: ReplicaRequest.Body, by gauge: DeletionGauge, in keys: KeyReader, now: Tick
+    ) throws(StorageError) -> Bool {
+        var added: [Int64: Int] = [:]
+        if case .put(let request) = body { try Self.count([.put(request)], keys, &added) }
+        if case .txn(let request) = body { try Self.count([.txn(request)], keys, &added) }
+        if verdicts.count > Self.leasesMax { verdicts = [:] }
+        for (lease, count) in added.sorted(by: <) {
+            switch verdicts[lease] {
+            case .full(let until)? where now < until: return false
+            case .room(let puts)? where count <= puts: verdicts[lease] = .room(puts: puts - count)
+            default:
+                guard let size = try gauge.size(ofLease: lease, in: keys) else {
+                    verdicts[lease] = .full(
+                        until: now.advanced(milliseconds: Self.refusalMilliseconds))
+                    return false
+                }
+                let puts = size / Self.keysPerUnmeasuredPut
+                verdicts[lease] = puts > 0 ? .room(puts: puts) : nil
             }
-            allowances[lease] = allowance > 0 ? allowance : nil
         }
         return true
     }
 
-    private static func count(_ operations: [RequestOp], _ puts: inout [Int64: Int]) {
+    /// Counts the keys that each lease would gain.
+    private static func count(
+        _ operations: [RequestOp], _ keys: KeyReader, _ added: inout [Int64: Int]
+    ) throws(StorageError) {
         for operation in operations {
-            if case .put(let request) = operation, request.lease != 0 {
-                puts[request.lease, default: 0] += 1
+            switch operation {
+            case .put(let request) where request.lease != 0:
+                let record = try request.key.withUnsafeBytes { (key) throws(StorageError) in
+                    try keys.record(of: key)
+                }
+                if record?.lease != request.lease { added[request.lease, default: 0] += 1 }
+            case .txn(let request):
+                try count(request.success, keys, &added)
+                try count(request.failure, keys, &added)
+            default: break
             }
-            guard case .txn(let request) = operation else { continue }
-            count(request.success, &puts)
-            count(request.failure, &puts)
         }
     }
 }

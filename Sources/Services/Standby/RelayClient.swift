@@ -195,7 +195,8 @@ final class RelayClient {
             MemoryBudget(limitBytes: memoryBytes > 0 ? Int(memoryBytes) : nil))
         let refusal = try context.reading { (keys, _) throws(StorageError) -> EtcdError? in
             guard try gauge.admits(body, in: keys) else { return .requestTooLarge }
-            return try leaseGrowth.admits(body, by: gauge, in: keys) ? nil : .leaseTooLarge
+            return try leaseGrowth.admits(body, by: gauge, in: keys, now: context.environment.now)
+                ? nil : .leaseTooLarge
         }
         if let refusal { throw CallFailure(refusal) }
     }
