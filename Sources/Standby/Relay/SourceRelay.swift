@@ -128,12 +128,12 @@ package final class SourceRelay {
         status.relay.condition = condition
     }
 
-    /// Only the leader applies events, so one without a route to the source stops the writes of all members.
+    /// Only the leader applies events, and renews a rollback's leases, so it needs a route to the source.
     private func giveWayIfCutOff() {
         #if SIMULATION
             if StandbyBug.cutOffLeaderStays.isPlanted { return }
         #endif
-        guard record.relays, status.leader == member, !links.period.isConnected,
+        guard status.leader == member, !links.period.isConnected,
             host.now >= nextTransfer,
             let volunteer = status.relay.volunteer, volunteer.member != member,
             volunteer.reported.since(links.period.since) >= Self.takeoverMilliseconds.unreached,

@@ -36,10 +36,10 @@ final class TargetLeases {
         let (start, soon) = (now, now.advanced(milliseconds: 250))
         let due = known.compactMap { $1.due <= soon ? ($1.expiry, $0) : nil }.sorted(by: <)
         try renew(due.prefix(Self.renewalsPerPassMax).map(\.1))
-        // The replay gets a fifth of the time even if renewals are always due.
+        // The replay gets some time even if renewals are always due.
         nextRenewal = max(
             known.values.map(\.due).min() ?? Tick(milliseconds: .max),
-            now.advanced(milliseconds: now.since(start) / 4))
+            now.advanced(milliseconds: min(now.since(start) / 4, 100)))
         return true
     }
 
