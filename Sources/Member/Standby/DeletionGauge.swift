@@ -16,7 +16,7 @@ package struct DeletionGauge {
         (keyCount, byteCount) = (limits.deletionsMax / 2, limits.deletedBytesMax / 2)
     }
 
-    private var hasRoom: Bool { keyCount >= 0 && byteCount >= 0 }
+    private var fits: Bool { keyCount >= 0 && byteCount >= 0 }
 
     /// Whether a request fits; a transaction counts with both branches.
     package func admits(_ body: ReplicaRequest.Body, in keys: KeyReader) throws(StorageError)
@@ -29,14 +29,14 @@ package struct DeletionGauge {
         case .leaseRevoke(let request): return try size(ofLease: request.id, in: keys) != nil
         default: break
         }
-        return gauge.hasRoom
+        return gauge.fits
     }
 
     /// The number of a lease's keys; nil if their deletion would not fit.
     package func size(ofLease id: Int64, in keys: KeyReader) throws(StorageError) -> Int? {
         var gauge = self
         try keys.forEachKey(ofLease: id, limit: keyCount + 1) { key, _ in gauge.charge(key) }
-        return gauge.hasRoom ? keyCount - gauge.keyCount : nil
+        return gauge.fits ? keyCount - gauge.keyCount : nil
     }
 
     private mutating func charge(_ key: UnsafeRawBufferPointer) {
@@ -51,7 +51,7 @@ package struct DeletionGauge {
                 let cursor = try RangeCursor.make(
                     reader: keys, bounds: request.bounds, at: nil, values: .none)
                 defer { cursor.close() }
-                while hasRoom, try cursor.next() { charge(cursor.key) }
+                while fits, try cursor.next() { charge(cursor.key) }
             case .txn(let request):
                 try charge(request.success, keys)
                 try charge(request.failure, keys)

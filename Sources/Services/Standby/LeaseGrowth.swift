@@ -13,7 +13,7 @@ struct LeaseGrowth {
     private static let refusalMilliseconds: UInt64 = 1000
 
     private enum Verdict {
-        case room(puts: Int)
+        case open(puts: Int)
         case full(until: Tick)
     }
 
@@ -30,7 +30,7 @@ struct LeaseGrowth {
         for (lease, count) in added.sorted(by: <) {
             switch verdicts[lease] {
             case .full(let until)? where now < until: return false
-            case .room(let puts)? where count <= puts: verdicts[lease] = .room(puts: puts - count)
+            case .open(let puts)? where count <= puts: verdicts[lease] = .open(puts: puts - count)
             default:
                 guard let size = try gauge.size(ofLease: lease, in: keys) else {
                     verdicts[lease] = .full(
@@ -38,7 +38,7 @@ struct LeaseGrowth {
                     return false
                 }
                 let puts = size / Self.keysPerUnmeasuredPut
-                verdicts[lease] = puts > 0 ? .room(puts: puts) : nil
+                verdicts[lease] = puts > 0 ? .open(puts: puts) : nil
             }
         }
         return true

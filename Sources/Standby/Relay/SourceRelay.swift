@@ -45,7 +45,7 @@ package final class SourceRelay {
 
     /// How long a member must have reached the source to volunteer, and its leader not; a common outage begins and ends
     /// at slightly different times for each.
-    private static let takeoverMilliseconds: (reached: UInt64, unreached: UInt64) = (1500, 700)
+    private static let successionMilliseconds: (reached: UInt64, unreached: UInt64) = (1500, 700)
     private static let transferPauseMilliseconds: UInt64 = 2000
     /// The lag at which writes wait, because they would probably time out after the source has executed them.
     private static let lagMillisecondsMax: UInt64 = 2000
@@ -136,7 +136,7 @@ package final class SourceRelay {
         guard status.leader == member, !links.period.isConnected,
             host.now >= nextTransfer,
             let volunteer = status.relay.volunteer, volunteer.member != member,
-            volunteer.reported.since(links.period.since) >= Self.takeoverMilliseconds.unreached,
+            volunteer.reported.since(links.period.since) >= Self.successionMilliseconds.unreached,
             host.now.since(volunteer.reported) <= RelayLedger.reportMilliseconds
         else { return }
         nextTransfer = host.now.advanced(milliseconds: Self.transferPauseMilliseconds)
@@ -182,7 +182,7 @@ package final class SourceRelay {
         report.witness = links.ready?.witness ?? 0
         report.reachesSource =
             links.period.isConnected && options.misconfiguration == nil
-            && host.now.since(links.period.since) >= Self.takeoverMilliseconds.reached
+            && host.now.since(links.period.since) >= Self.successionMilliseconds.reached
         host.submit(.control(.standby(.with { ($0.action, $0.report) = (.report, report) })))
     }
 

@@ -58,10 +58,11 @@ final class TargetLeases {
             for (id, lease) in zip(
                 step, try source.pipeline(method, step.map(request)) as [SourceLease])
             {
-                let life = UInt64(clamping: min(lease.remaining, 3600)) * 1000
-                let due = sent.advanced(milliseconds: life / 4)
+                let remaining = UInt64(clamping: min(lease.remaining, 3600)) * 1000
+                let due = sent.advanced(milliseconds: remaining / 4)
                 known[id] =
-                    life > 0 ? (lease.remaining, due, sent.advanced(milliseconds: life)) : nil
+                    remaining > 0
+                    ? (lease.remaining, due, sent.advanced(milliseconds: remaining)) : nil
                 nextRenewal = min(nextRenewal, due)
             }
         }
