@@ -87,12 +87,12 @@ import Testing
     @Test("after a fault only the former leader is passed over")
     func fault() throws {
         let world = try world()
-        world[2].status.cannotRelay = true
+        world[2].status.relay.condition.isUnavailable = true
         world.run(milliseconds: 1000)
         world[0].replica.transferLeadershipToBest(reason: "a fault")
         world.run(milliseconds: 200)
         #expect(world.leader == 1)
-        world[2].status.cannotRelay = false
+        world[2].status.relay.condition.isUnavailable = false
         #expect(time(until: 2, leads: world) < 3 * Self.unit)
     }
 
@@ -175,12 +175,12 @@ import Testing
         let world = try world()
         stop(world)
         let attemptCount = world[2].replica.transfer.preference.attemptCount
-        world[0].status.cannotRelay = responds
+        world[0].status.relay.condition.isUnavailable = responds
         world.isolate(0, !responds)
         world.run(milliseconds: 10 * Self.unit)
         #expect(
             world.leader == 2 && world[2].replica.transfer.preference.attemptCount == attemptCount)
-        world[0].status.cannotRelay = false
+        world[0].status.relay.condition.isUnavailable = false
         world.isolate(0, false)
         #expect((Self.unit..<5 * Self.unit).contains(time(until: 0, leads: world)))
     }
