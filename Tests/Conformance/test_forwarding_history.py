@@ -118,8 +118,8 @@ def history_of(member):
         return [(event.kv.mod_revision, event.kv.key, event.kv.value) for event in stream.events(count)]
 
 
-def start_sites(stack):
-    standby = stack.enter_context(Cluster(3, network=True, start=False))
+def start_sites(stack, is_primary=False):
+    standby = stack.enter_context(Cluster(3, network=True, start=is_primary))
     source = [Member(standby, number, "new") for number in (3, 4, 5)]
     for member in source:
         stack.callback(member.close)
@@ -128,7 +128,11 @@ def start_sites(stack):
         member.start(wait=False)
     for member in standby.members:
         member.flags.append("--martlet-standby-of=" + ",".join(other.url for other in source))
-        member.start(wait=False)
+        if is_primary:
+            member.stop()
+        member.start(wait=is_primary)
+    if is_primary:
+        return source, standby
     wait_until(lambda: martlet("forward", "on", f"--endpoints={standby.endpoints}", status=None).returncode == 0,
                "forwarding", 60)
     return source, standby
@@ -187,11 +191,9 @@ def test_clients_see_one_store_through_faults_during_a_rollback(faults):
     print(f"MARTLET_SEED={seed}")
     choices = random.Random(seed)
     with ExitStack() as stack:
-        # The former source has a state of the promoted cluster, as a restored etcd would.
-        source, standby = start_sites(stack)
+        # An empty etcd has the first state of any cluster, as a restored one would have a later state.
+        source, standby = start_sites(stack, is_primary=True)
         at = f"--endpoints={standby.endpoints}"
-        martlet("forward", "off", at)
-        wait_until(lambda: martlet("promote", "--quiet-period=1s", at, status=None).returncode == 0, "the promotion")
         clients = Clients(stack, [standby.members, source])
         both, clients.sides = clients.sides, clients.sides[:1]
         clients.start()

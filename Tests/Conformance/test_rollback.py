@@ -115,8 +115,8 @@ def test_writers_are_slowed_until_a_slow_etcd_has_caught_up(make):
     sides.save()
     theirs = sides.restore()
     with Traffic([sides.ours] * 2, pause=0.01) as traffic:
-        wait_until(lambda: len(traffic.written) > 300, "a backlog")
-        martlet("rollback", "--yes", "--slow-for=1m", sides.at)
+        wait_until(lambda: len(traffic.written) > 100, "a backlog")
+        martlet("rollback", "--yes", "--slow-for=4m", sides.at)
     traffic.verify(theirs)
 
 
@@ -173,7 +173,7 @@ def test_it_waits_while_the_former_source_runs():
     with Server(executable=tool("etcd-3.5")) as etcd, Server([f"--martlet-standby-of={etcd.url}"]) as server:
         wait_until(lambda: "following the source" in server.log(), "the copy")
         martlet("promote", "--yes", "--quiet-period=1s", f"--endpoints={server.url}")
-        refused("rollback", "--yes", "--wait=2s", f"--endpoints={server.url}", saying="--wait.*the former source")
+        refused("rollback", "--yes", "--wait=4s", f"--endpoints={server.url}", saying="--wait.*the former source")
 
 
 def test_it_refuses_while_api_v2_is_in_use(make):

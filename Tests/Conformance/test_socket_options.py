@@ -94,4 +94,5 @@ def test_peers_send_keepalives_in_both_directions():
 @pytest.mark.martlet
 def test_a_standby_probes_its_source_more_often(server):
     with Server([f"--martlet-standby-of={server.url}"]) as standby:
-        expect(ETCD._replace(idle_seconds=10, interval_seconds=10, probes=3), standby, remote=server.port)
+        expect(ETCD._replace(idle_seconds=10, interval_seconds=10, probes=3, user_timeout=10_000), standby,
+               remote=server.port)
