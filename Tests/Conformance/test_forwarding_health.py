@@ -129,7 +129,8 @@ def test_a_second_user_changes_the_password_without_a_failed_request(stack):
         guarded.auth.add_user(name, "secret")
         guarded.auth.grant_role(name, "root")
         return f"--martlet-standby-user={name}:secret"
-    site = stack.enter_context(Cluster(3, flags=(f"--martlet-standby-of={source.url}", add_user("standby-1"))))
+    flags = (f"--martlet-standby-of={source.url}", add_user("standby-1"), "--martlet-anonymous-status")
+    site = stack.enter_context(Cluster(3, flags=flags))
     at = f"--endpoints={site.endpoints}"
     wait_until(lambda: martlet("forward", "on", at, ROOT, status=None).returncode == 0, "forwarding")
     first, *others = site.members
