@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import signal
+import subprocess
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -285,7 +286,12 @@ def test_it_needs_all_members_upgraded_and_can_return_to_the_older_release(stack
     old, endpoints = Path(os.environ["MARTLET_OLD"]), f"--endpoints={cluster.endpoints}"
     run(cluster.members, old)
     run(cluster.members[:2], binary())
-    refused("forward", "on", endpoints, saying="n2 is down or runs an older release")
+    if "Version: 0.9." in subprocess.check_output([old, "--version"], text=True):
+        refused("forward", "on", endpoints, saying="n2 is down or runs an older release")
+    else:
+        martlet("forward", "on", endpoints)
+        for member in cluster.members:
+            assert cluster.client(member).put(b"/mixed").header.revision == theirs.get(b"/mixed").mod_revision
     run(cluster.members[2:], binary())
     martlet("forward", "on", endpoints)
     stack.enter_context(Client(cluster.members[0].endpoint)).put(b"/forwarded")
