@@ -84,7 +84,11 @@ import Testing
     @Test(
         "standby: a rollback loses no write or lease, whatever fails, and refuses an etcd that was used"
     )
-    func rollback() throws { try modelSeeds(default: 4...7).forEach(Self.runRollback) }
+    func rollback() throws {
+        try modelSeeds(default: 4...7).forEach(Self.runRollback)
+        // This one grants a lease ID again after an interrupted round.
+        try Self.runRollback(seed: 33)
+    }
 
     #if SIMULATION
         /// A bug that needs a certain accident is first sought with a seed that has it.

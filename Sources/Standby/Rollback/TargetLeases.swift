@@ -69,7 +69,13 @@ final class TargetLeases {
     }
 
     /// - Parameter ours: this cluster's TTLs by ID, without the leases that have ended since.
-    func grantMissing(_ ids: some Sequence<Int64>, as ours: [Int64: Int64]) throws(StandbyFailure) {
+    func grantMissing(_ ids: some Collection<Int64>, as ours: [Int64: Int64]) throws(StandbyFailure)
+    {
+        // An interrupted round may have left a placeholder for an ended lease, whose ID is in use again.
+        for id in ids.filter({ hasOtherTTL($0, than: ours) }).sorted()
+        where try keyCount(of: id) == 0 {
+            _ = try revoke([id])
+        }
         try call(.leaseGrant, for: ids.filter { known[$0] == nil }.sorted()) { id in
             LeaseGrantRequest.with {
                 ($0.id, $0.ttl) = (id, ours[id] ?? Executor.unknownLeaseSeconds)
@@ -77,14 +83,17 @@ final class TargetLeases {
         }
     }
 
+    private func hasOtherTTL(_ id: Int64, than ours: [Int64: Int64]) -> Bool {
+        guard let seconds = ours[id], let theirs = known[id]?.seconds else { return false }
+        return !(seconds...max(seconds, Self.raisedSecondsMax)).contains(theirs)
+    }
+
     /// Makes etcd's leases equal to `ours`; its keys must be equal already.
     func reconcile(with ours: [Int64: Int64]) throws(StandbyFailure) {
         #if SIMULATION
             if StandbyBug.leasesNotReconciled.isPlanted { return }
         #endif
-        let obsolete = known.filter { id, lease in
-            ours[id].map { !($0...max($0, Self.raisedSecondsMax)).contains(lease.seconds) } ?? true
-        }.keys.sorted()
+        let obsolete = known.keys.filter { ours[$0] == nil || hasOtherTTL($0, than: ours) }.sorted()
         for id in obsolete where ours[id] != nil {
             guard try keyCount(of: id) == 0 else {
                 throw .diverged(
