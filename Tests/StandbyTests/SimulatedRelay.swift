@@ -34,7 +34,7 @@ final class SimulatedRelay: RelayHost {
     func step() { logic?.step(adding: exchange(&calls, with: [])) }
 
     var now: Tick { simulation.now }
-    var second: Int64 { simulation.second }
+    var second: Int64 { simulation.second + simulation.addedUsersAgeSeconds }
 
     func connect(to endpoint: EndpointURL) -> any SourceConnection {
         SourceNetwork.Connection(simulation, from: member, to: endpoint.port, isRelay: true)

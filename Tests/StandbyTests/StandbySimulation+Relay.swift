@@ -84,6 +84,13 @@ extension StandbySimulation {
         try suffer("a leader without a route", outageMax: 5000) {
             network.unroutedMember = $0 ? standby.world.leader : nil
         }
+        addedUsersAgeSeconds = RelayRecord.usersAgeSecondsMax + 1
+        try run(milliseconds: 500)
+        let last = source.newest.status.revision
+        try run(milliseconds: 1500)
+        try require(source.newest.status.revision == last, "a write was relayed with old users")
+        addedUsersAgeSeconds = 0
+        try run(until: "write with current users") { source.newest.status.revision > last }
         try run(milliseconds: 2000)
         try clients.verify(isForced: false)
     }

@@ -22,6 +22,8 @@ final class StandbySimulation: StandbyHost {
     var isLinkUp = true
     /// A member of the standby that cannot reach the source.
     var cutOffMember: Int?
+    /// Makes the relays find the last check of the users that much older.
+    var addedUsersAgeSeconds: Int64 = 0
     var makesBackups = true
     /// The revisions of the standby's backups.
     private(set) var backups: [Int64] = []
