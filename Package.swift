@@ -268,6 +268,9 @@ package.targets += [
         name: "MemberTestSupport", dependencies: ["Services", "EtcdTestSupport", "TestSupport"],
         path: "Tests/Support/Member", swiftSettings: strict),
     .target(
+        name: "RaftTestSupport", dependencies: ["Raft"], path: "Tests/Support/Raft",
+        swiftSettings: strict),
+    .target(
         name: "SettingsTestSupport", dependencies: ["Settings"], path: "Tests/Support/Settings",
         swiftSettings: strict),
 
@@ -292,7 +295,8 @@ package.targets += [
     tests(of: "Transport"),
     tests(of: "V2Store", using: ["MemberTestSupport"]),
     .testTarget(
-        name: "RaftTests", dependencies: ["Raft"], exclude: ["Golden"], swiftSettings: strict),
+        name: "RaftTests", dependencies: ["RaftTestSupport"], exclude: ["Golden"],
+        swiftSettings: strict),
     // Runs the fuzz targets without libFuzzer.
     .testTarget(
         name: "FuzzTests", dependencies: fuzzed, path: "Fuzz",
@@ -325,6 +329,7 @@ if Context.environment["MARTLET_FUZZ"] != nil {
 if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
     let busy = [
         "Raft", "Storage", "Calls", "Etcd", "Bolt", "Member", "Services", "EtcdResponses",
+        "RaftTestSupport",
         "Simulation", "TestSupport", "Formatting", "V2Store", "Backup",
     ]
     for target in package.targets where busy.contains(target.name) {
@@ -363,7 +368,7 @@ if Context.environment["MARTLET_UNIT"] == "races" {
     let omitted = [
         "Simulation", "SimulationCommand", "SimulationShared", "SimulationTests", "martlet-sim",
         "lock-example", "Lab", "LabTests", "martlet-lab", "martlet-testbed", "RaftTests",
-        "FuzzTests", "TidyTests",
+        "RaftTestSupport", "FuzzTests", "TidyTests",
     ]
     package.products = []
     package.targets.removeAll { omitted.contains($0.name) }

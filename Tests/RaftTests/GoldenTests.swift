@@ -4,6 +4,8 @@
 import Foundation
 import Testing
 
+@testable import RaftTestSupport
+
 @Suite("golden traces")
 struct GoldenTests {
     static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
@@ -57,6 +59,7 @@ struct GoldenTests {
                 happened += trace.run(line)
             }
         }
+        #expect(trace.checker?.violations ?? [] == [])
         return result.joined(separator: "\n")
     }
 }

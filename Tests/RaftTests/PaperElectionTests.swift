@@ -3,6 +3,8 @@
 import Raft
 import Testing
 
+@testable import RaftTestSupport
+
 @Suite("elections")
 struct PaperElectionTests {
     private static func plain(_ configuration: inout Configuration) {

@@ -2,6 +2,8 @@
 // Belongs here: what is drawn when an event happens. Never here: which happens (RandomRun.swift).
 import Raft
 
+@testable import RaftTestSupport
+
 extension RandomRun {
     mutating func propose(_ id: MemberID) {
         let count = Int.random(in: 1...3, using: &generator)

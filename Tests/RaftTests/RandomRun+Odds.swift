@@ -2,6 +2,8 @@
 // Belongs here: draws made once for a run. Never here: draws during it (RandomRun+Events.swift).
 import Raft
 
+@testable import RaftTestSupport
+
 /// How likely what is in a run.
 struct Odds {
     var lossPercent: Int

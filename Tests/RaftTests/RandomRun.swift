@@ -5,6 +5,8 @@
 // One seed fixes everything, and is printed with every failure.
 import Raft
 
+@testable import RaftTestSupport
+
 /// One run; the odds themselves are drawn from the seed, so that runs differ in kind.
 struct RandomRun {
     let seed: UInt64

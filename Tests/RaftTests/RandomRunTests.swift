@@ -4,6 +4,8 @@
 import Raft
 import Testing
 
+@testable import RaftTestSupport
+
 @Suite("random runs")
 struct RandomRunTests {
     @Test(

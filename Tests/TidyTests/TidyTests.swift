@@ -31,6 +31,7 @@ import Testing
         "Sources/Query/Query.swift",
         "Sources/Query/ViewModule.swift",
         "Sources/Raft/RaftBug.swift",
+        "Tests/Support/Raft/Exploration/Exploration.swift",
         "Sources/Server/Backup/ArchiveThread.swift",
         "Sources/Server/Backup/BackupScheduler.swift",
         "Sources/Server/Bootstrap/InitialMemberCheck.swift",

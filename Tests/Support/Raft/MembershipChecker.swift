@@ -5,8 +5,8 @@
 import Raft
 
 /// Follows the configurations of the committed log.
-struct MembershipChecker {
-    private struct Agreed {
+struct MembershipChecker: Equatable {
+    private struct Agreed: Equatable {
         var index: LogIndex
         var membership: Membership
     }

@@ -3,13 +3,16 @@
 // (GoldenTests.swift), wording (Describe.swift).
 //
 //   cluster 1 2 3 [learners=4] [spares=5,6] [prevote=off] [checkquorum=off] [append=BYTES]
-//           [uncommitted=BYTES] [retained=BYTES] [suspicion=TICKS]   spares are in no configuration yet
+//           [uncommitted=BYTES] [retained=BYTES] [suspicion=TICKS] [timeout=TICKS]
+//                      spares are in no configuration yet; with `timeout`, election timeouts are not randomized
 //   logs ID=INDEX@tTERM,... [ID=...]   give members a log and start them again; the term follows it
 //   tick ID [N] | campaign ID | propose ID PAYLOAD... | read ID CONTEXT | apply ID
+//   timeout ID         tick until the next timer of the member expires
 //   append FROM TO tTERM PREVIOUS ENTRY,...   a message out of nothing, from a leader not shown
 //   save ID [N]        finish all saves, or the oldest N
 //   deliver [FROM TO]  deliver what is under way now; answers wait for the next deliver
-//   drop [FROM TO] | disconnect ID PEER | crash ID | restart ID | settle | status
+//   receive MESSAGE | duplicate MESSAGE   deliver or copy one message, written as in the output
+//   drop [FROM TO] | disconnect ID PEER | crash ID | restart ID | reboot ID | settle | status
 //   cut FROM TO | mend  nothing gets from the one to the other from now on | all of that is over
 //   change ID voters=1,2 [learners=3]   propose the next step on the way there; `leave ID` is
 //                      the step out of a joint configuration
@@ -20,7 +23,9 @@ import Raft
 
 /// Runs commands and collects what the members do.
 struct Trace {
-    private var cluster = Cluster(voters: [1])
+    var cluster = Cluster(voters: [1])
+    /// Sees every step, unless `logs` or `append` has made up a past that it cannot know.
+    var checker: SafetyChecker?
     private var output: [String] = []
     private var isSilent = false
     private var cuts: [(from: MemberID, to: MemberID)] = []
@@ -35,12 +40,26 @@ struct Trace {
         return output
     }
 
+    /// Does `silent receive` and `silent apply` without the cost of text.
+    mutating func receiveAndApply(_ message: Message) {
+        isSilent = true
+        step(message.to, .received(message))
+        show(message.to, cluster.apply(message.to))
+    }
+
     private mutating func run(_ command: String, _ words: [String]) {
         switch command {
         case "cluster": return build(words)
         case "logs": return words.forEach { setLog($0) }
         case "deliver":
             return deliver { Trace.matches($0, words) }
+        case "receive", "duplicate":
+            let text = words.joined(separator: " ")
+            guard let position = cluster.network.firstIndex(where: { Describe.message($0) == text })
+            else { return output.append("no such message") }
+            if command == "duplicate" { return cluster.network.append(cluster.network[position]) }
+            let message = cluster.network.remove(at: position)
+            return step(message.to, .received(message))
         case "drop": return cluster.network.removeAll { Trace.matches($0, words) }
         case "settle": return settle()
         case "append": return append(words)
@@ -57,6 +76,7 @@ struct Trace {
         let other = MemberID(UInt64(count ?? 0))
         switch command {
         case "tick": for _ in 0..<(count ?? 1) { step(id, .tick) }
+        case "timeout": timeOut(id)
         case "campaign": step(id, .campaign)
         case "propose": step(id, .propose(words.dropFirst().map { Array($0.utf8) }))
         case "read": step(id, .readIndex(ReadContext(UInt64(count ?? 0))))
@@ -70,14 +90,18 @@ struct Trace {
         case "install": install(id, from: other)
         case "crash": cluster[number].crash()
         case "restart": cluster[number].start()
+        case "reboot":
+            cluster[number].crash()
+            cluster[number].start()
         default: output.append("unknown command \(command)")
         }
     }
 
     private mutating func show(_ id: MemberID, _ effects: Effects?) {
         guard let effects else { return }
-        let line = Describe.effects(effects)
-        if !isSilent, !line.isEmpty { output.append("\(id.rawValue): \(line)") }
+        checker?.observe(id, effects, in: cluster)
+        let line = isSilent ? "" : Describe.effects(effects)
+        if !line.isEmpty { output.append("\(id.rawValue): \(line)") }
         for request in effects.needEntries { show(id, cluster.load(request, for: id)) }
     }
 
@@ -88,12 +112,18 @@ struct Trace {
 
     private mutating func install(_ id: MemberID, from source: MemberID) {
         let effects = cluster.install(cluster[source.rawValue].state, on: id)
-        if effects == nil { output.append("\(id.rawValue): must not install") }
+        guard let effects else { return output.append("\(id.rawValue): must not install") }
+        checker?.installed(cluster[source.rawValue].state)
         show(id, effects)
     }
 
     private mutating func step(_ id: MemberID, _ input: Input) {
+        if case .readIndex(let context, _) = input { checker?.asked(context) }
         show(id, cluster.step(id, input))
+    }
+
+    private mutating func timeOut(_ id: MemberID) {
+        for _ in 0..<(cluster[id.rawValue].node?.ticksUntilDue ?? 0) { step(id, .tick) }
     }
 
     private mutating func save(_ id: MemberID, count: Int) {
@@ -165,6 +195,9 @@ struct Trace {
                 case ("prevote", "off"): configuration.preVote = false
                 case ("checkquorum", "off"): configuration.checkQuorum = false
                 case ("suspicion", let ticks): configuration.detectionTicks = Int(ticks)
+                case ("timeout", let ticks):
+                    configuration.electionTimeoutTicks = Int(ticks) ?? 0
+                    configuration.electionJitterTicks = 1
                 case ("append", let bytes):
                     configuration.limits.appendBytesMax = Int(bytes) ?? 0
                 case ("uncommitted", let bytes):
@@ -175,12 +208,14 @@ struct Trace {
                 }
             }
         }
+        checker = SafetyChecker(initial: cluster.members[0].checkpoint.membership)
     }
 
     private mutating func append(_ words: [String]) {
         guard words.count == 5, let from = UInt64(words[0]), let to = UInt64(words[1]),
             let term = UInt64(words[2].dropFirst())
         else { return output.append("append needs five words") }
+        checker = nil
         step(
             MemberID(to),
             .received(
@@ -195,6 +230,7 @@ struct Trace {
     private mutating func setLog(_ word: String) {
         let parts = word.split(separator: "=")
         guard let number = UInt64(parts[0]) else { return output.append("no member in \(word)") }
+        checker = nil
         var disk = PretendedDisk()
         if parts.count > 1 { disk.entries = Trace.entries(parts[1]) }
         disk.hard.term = disk.entries.last?.id.term ?? .zero

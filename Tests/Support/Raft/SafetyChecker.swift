@@ -5,13 +5,13 @@
 import Raft
 
 /// Watches every step of every member, and collects what is wrong.
-struct SafetyChecker {
-    private struct Known {
+struct SafetyChecker: Equatable {
+    private struct Known: Equatable {
         var entry: Entry
         var previous: EntryID
     }
 
-    private struct Agreed {
+    private struct Agreed: Equatable {
         var id: EntryID
         /// The term of the leader that first reported it.
         var term: Term
