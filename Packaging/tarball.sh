@@ -28,7 +28,7 @@ sed 's|$lib/program|$lib/testbed|' "$place/martlet" >"$place/martlet-testbed"
 chmod 755 "$place"/martlet{,-testbed}
 cp "$ROOT/Testbed/Examples/watcher.py" "$place"
 tar -C "$ROOT/Testbed" --exclude=__pycache__ -c pytest | tar -C "$place" -x
-cp "$ROOT/Deploy/kubectl-martlet" "$place"
+cp "$ROOT/Deploy/kubectl-martlet" "$ROOT/CHANGELOG.md" "$place"
 "$ROOT/Packaging/manual.py" "$RUNNABLE" "$place"
 copyright >"$place/copyright"
 query -W $(owners "${files[@]}") >"$place/lib/packages.txt"
