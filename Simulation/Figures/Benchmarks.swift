@@ -1,6 +1,6 @@
 // Benchmarks.swift: workloads that measure the simulator's speed.
 // Belongs here: the three workloads. Never here: timing and output (Run/BenchmarkReport.swift).
-// Results: Documentation/reference/Benchmarks.md, "Simulator performance".
+// Results: Benchmarks/README.md, "Simulator".
 
 /// Benchmark workloads; the caller times them.
 public enum Benchmarks {

@@ -215,7 +215,7 @@ def test_force_new_cluster_without_a_quorum_changes_the_cluster_id_and_lowers_no
         survivor = cluster.members[0]
         write(survivor)
         before = Seen.at(survivor)
-        # A follower that is killed can lack the last 50 ms of writes (QuorumRecovery.md).
+        # A follower that is killed can lack the last 50 ms of writes (Troubleshooting.md).
         survivor.stop()
         stop_all(cluster)
         survivor.flags.append("--force-new-cluster")

@@ -46,7 +46,7 @@ import Testing
     @Test("start: the documented table gives the same decision for every input, and needs each row")
     func table() throws {
         let page = URL(filePath: #filePath).deletingLastPathComponent()
-            .appending(path: "../../../Documentation/reference/Startup.md")
+            .appending(path: "../../../Documentation/internals/Startup.md")
         let text = try String(contentsOf: page, encoding: .utf8)
         let rows = text.split(separator: "\n").drop { !$0.hasPrefix("| store | etcd |") }
             .dropFirst(2).prefix { $0.hasPrefix("|") }
