@@ -14,7 +14,7 @@ struct MemoryMetrics: Sendable {
         limitBytes = registry.gauge(
             "martlet_memory_limit_bytes", "The memory limit from which the budget is derived.")
         clientLimitBytes = registry.gauge(
-            "martlet_memory_client_limit_bytes", "The part of it that clients share.")
+            "martlet_memory_client_limit_bytes", "The clients' share of the memory limit.")
         clientBytes = registry.gauge(
             "martlet_memory_client_bytes", "The memory that is charged to clients.")
         registry.add(
