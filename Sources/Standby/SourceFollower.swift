@@ -31,7 +31,7 @@ package final class SourceFollower {
     /// After a promotion, the source's changes up to this revision were no writes.
     private var checkedRevision: Int64 = 0
     /// How many endpoints have failed the current task.
-    private var taskFailures = (task: UInt64(0), count: 0)
+    private var taskFailures: (task: UInt64?, count: Int) = (nil, 0)
     private var succession: Succession
     /// When a connection last failed, unless another failure has followed.
     private var disconnected: Tick? = Tick(milliseconds: 0)
@@ -54,8 +54,10 @@ package final class SourceFollower {
 
     /// Does the next piece of work, and returns how many milliseconds the caller should pause.
     package func step() -> UInt64 {
+        var task: UInt64?
         do throws(StandbyFailure) {
             try store.reload()
+            task = store.task?.number
             if session == nil, [.copying, .following].contains(store.record.phase) {
                 try succession.step(
                     endpointCount: endpoints.count,
@@ -66,7 +68,7 @@ package final class SourceFollower {
             try isOn ? advance() : refuseTask("this cluster's leader lacks --martlet-standby-of")
         } catch {
             session = nil
-            handle(store.cause(of: error))
+            handle(store.cause(of: error), task: task)
         }
         return session != nil
             ? 0 : store.record.relays ? Self.relayingIdleMilliseconds : Self.idleMilliseconds
@@ -203,7 +205,8 @@ package final class SourceFollower {
 
     // MARK: failures
 
-    private func handle(_ failure: StandbyFailure) {
+    /// - Parameter task: the task with which the failed work began. One that has arrived since gets its own attempt.
+    private func handle(_ failure: StandbyFailure, task: UInt64?) {
         guard failure != .interrupted, isOn else {
             backoff.nextAttempt = now
             return
@@ -235,7 +238,6 @@ package final class SourceFollower {
                 backoff.nextAttempt, now.advanced(milliseconds: Self.blockedMilliseconds))
         }
         if store.record.phase.isReadOnly { store.progress.failure = reason }
-        let task = store.task?.number ?? 0
         taskFailures = (task, task == taskFailures.task ? taskFailures.count + 1 : 1)
         do throws(StandbyFailure) {
             if case .diverged = failure {
@@ -246,7 +248,7 @@ package final class SourceFollower {
             } else if taskFailures.count <= endpoints.count {
                 return
             }
-            try refuseTask(reason + advice(after: failure))
+            if store.task?.number == task { try refuseTask(reason + advice(after: failure)) }
         } catch {
             // A later attempt finds the same difference, in its proof or in the comparison, which has not advanced.
             return
