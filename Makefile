@@ -24,14 +24,15 @@ RELEASE := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization 
     -Xswiftc -enforce-exclusivity=unchecked
 # A target may import only what it declares.
 IMPORTS := --explicit-target-dependency-import-check error
-# `make unit` compiles whole modules, because in batch mode every batch parses the module again and expands all its
-# test macros. Backtraces need only line tables, and LLVM's IR verification is skipped to save time.
-UNIT_FLAGS := $(IMPORTS) $(addprefix -Xswiftc ,-DSIMULATION \
+# The tests' builds compile whole modules. A build by files does not recompile a file when a type grows that the file
+# never names, but that is stored in a type which it uses (`make rebuilds`). Backtraces need only line tables, and
+# LLVM's IR verification is skipped to save time.
+WHOLE_MODULES := $(addprefix -Xswiftc ,-DSIMULATION \
     -whole-module-optimization -disable-batch-mode -num-threads 2 -no-emit-module-separately-wmo \
-    -gline-tables-only -index-ignore-system-modules -Xfrontend -disable-llvm-verify)
-# `make test-module` and `make test-file` share one unoptimized build, which recompiles only the affected files.
-INCREMENTAL := --scratch-path .build-dev --disable-index-store $(addprefix -Xswiftc ,-DSIMULATION \
     -gline-tables-only -Xfrontend -disable-llvm-verify)
+UNIT_FLAGS := $(IMPORTS) $(WHOLE_MODULES) -Xswiftc -index-ignore-system-modules
+# `make test-module` and `make test-file` share one unoptimized build, which recompiles only the affected modules.
+INCREMENTAL := --scratch-path .build-dev --disable-index-store $(WHOLE_MODULES)
 
 # Tools and Python environments of the conformance tests; they are kept between runs.
 export MARTLET_TOOLS ?= $(CURDIR)/.venv

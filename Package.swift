@@ -305,6 +305,23 @@ package.targets += [
     .testTarget(name: "TidyTests", swiftSettings: strict),
 ]
 
+// SwiftPM recompiles a module only when a direct dependency has changed, although its code also contains the sizes and
+// offsets of indirect dependencies' types. Every indirect dependency is therefore made a direct one.
+for target in package.targets {
+    func names(_ target: Target?) -> [String] {
+        (target?.dependencies ?? []).compactMap {
+            if case .byNameItem(let name, _) = $0 { name } else { nil }
+        }
+    }
+    var pending = names(target)
+    while let name = pending.popLast() {
+        let indirect = names(package.targets.first { $0.name == name })
+        let missing = indirect.filter { !names(target).contains($0) }
+        target.dependencies += missing.map { .byName(name: $0) }
+        pending += missing
+    }
+}
+
 // Fuzz/run.sh builds the fuzzers and nothing else: the same modules, but with coverage for libFuzzer.
 if Context.environment["MARTLET_FUZZ"] != nil {
     let coverage = "-sanitize=fuzzer"
