@@ -450,7 +450,8 @@ arm64-sim: sim-build
 try-packages: deb tarball image
 	Packaging/try.sh $(SUITES)
 
-# Data directories are kept.
+# Data directories are kept. The development container's volumes can only be emptied.
 clean:
-	rm -rf .build .build-* .venv
+	for each in .build .build-* .venv; do \
+	    if mountpoint -q "$$each"; then find "$$each" -mindepth 1 -delete; else rm -rf "$$each"; fi; done
 	find . \( -name __pycache__ -o -name .pytest_cache \) -prune -exec rm -rf {} +
