@@ -2,6 +2,8 @@
 // Belongs here: the samples and their replay. Never here: columns (TraceColumns.swift), CSV (Spreadsheet.swift).
 // Source: Documentation/internals/Lab.md, "Recorded traces".
 
+internal import BinarySearch
+
 /// A recording that repeats; each sample holds until the next.
 struct LatencyTrace: Sendable, Equatable {
     /// Microseconds since the first sample, ascending.
@@ -15,12 +17,7 @@ struct LatencyTrace: Sendable, Equatable {
     /// The one-way latency at a time; nil if messages are lost then.
     func latency(at time: Int) -> Int? {
         let time = time % length
-        var (low, high) = (0, times.count)
-        while high - low > 1 {
-            let middle = (low + high) / 2
-            if times[middle] <= time { low = middle } else { high = middle }
-        }
-        return latencies[low]
+        return latencies[(1..<times.count).partitionPoint { times[$0] <= time } - 1]
     }
 
     /// A description of the parsed trace, which lets the user spot a misread unit.

@@ -2,6 +2,8 @@
 // Belongs here: bounds on the compacted revision over time. Never here: the results of reads (RevisionReplay.swift).
 // Source: Rules.md R8, T11, C1 to C3.
 
+internal import BinarySearch
+
 /// Records which compactions had begun or completed at each time.
 package struct CompactionTimes: Sendable {
     /// Running maximums of the compacted revision, by response time (`done`) and by invocation time (`begun`).
@@ -36,28 +38,15 @@ package struct CompactionTimes: Sendable {
         return kept
     }
 
-    /// Returns the length of the prefix whose times satisfy `passes`, by binary search.
-    private static func count(
-        _ all: [(at: UInt64, revision: Int64)], while passes: (UInt64) -> Bool
-    ) -> Int {
-        var low = 0
-        var high = all.count
-        while low < high {
-            let middle = (low + high) / 2
-            if passes(all[middle].at) { low = middle + 1 } else { high = middle }
-        }
-        return low
-    }
-
     /// A lower bound on the compacted revision at `time`; nil if no compaction had completed.
     package func done(before time: UInt64) -> Int64? {
-        let count = Self.count(done) { $0 < time }
+        let count = done.indices.partitionPoint { done[$0].at < time }
         return count > 0 ? done[count - 1].revision : nil
     }
 
     /// An upper bound on the compacted revision at `time`; nil if no compaction had begun.
     package func begun(by time: UInt64) -> Int64? {
-        let count = Self.count(begun) { $0 <= time }
+        let count = begun.indices.partitionPoint { begun[$0].at <= time }
         return count > 0 ? begun[count - 1].revision : nil
     }
 

@@ -2,6 +2,8 @@
 // Belongs here: hints from responses and watch events. Never here: choosing a writer (RevisionReplay+Gaps.swift).
 // Why: even if a write's response is lost, some client almost always sees its effect, which leaves few candidates.
 
+internal import BinarySearch
+
 /// The facts about gaps that follow from responses and watch events.
 struct GapEvidence {
     /// The observed change of a key at a revision.
@@ -75,17 +77,12 @@ struct GapEvidence {
     /// Whether observations prove that a key did not change at a gap revision.
     func isUnchanged(_ key: Int, at revision: Int64) -> Bool {
         let spans = unchangedSpans[key]
-        var low = 0
-        var high = spans.count
-        while low < high {
-            let middle = (low + high) / 2
-            if spans[middle].since < revision { low = middle + 1 } else { high = middle }
-        }
+        var position = spans.indices.partitionPoint { spans[$0].since < revision }
         // Several spans can share one `since`, because a version may be observed repeatedly.
-        while low > 0 {
-            low -= 1
-            if spans[low].through >= revision { return true }
-            if low > 0, spans[low - 1].since != spans[low].since { return false }
+        while position > 0 {
+            position -= 1
+            if spans[position].through >= revision { return true }
+            if position > 0, spans[position - 1].since != spans[position].since { return false }
         }
         return false
     }
@@ -93,13 +90,8 @@ struct GapEvidence {
     /// Whether a key's version count implies an unacknowledged write in a span that contains `revision`.
     func hasUnknownWrite(_ key: Int, at revision: Int64) -> Bool {
         let spans = changedSpans[key]
-        var low = 0
-        var high = spans.count
-        while low < high {
-            let middle = (low + high) / 2
-            if spans[middle].since < revision { low = middle + 1 } else { high = middle }
-        }
-        return low > 0 && spans[low - 1].through >= revision
+        let count = spans.indices.partitionPoint { spans[$0].since < revision }
+        return count > 0 && spans[count - 1].through >= revision
     }
 
     private mutating func read(_ request: Request, _ body: ResponseBody, revision: Int64) {

@@ -2,6 +2,8 @@
 // Belongs here: numbering. Never here: values and versions (ModelStore.swift).
 // Why: key spans become integer ranges and the store an array, which makes a million calls cheap to check.
 
+internal import BinarySearch
+
 /// All keys that a history may write, each with its number.
 package struct KeyTable: Sendable {
     package let keys: [[UInt8]]
@@ -69,16 +71,6 @@ package struct KeyTable: Sendable {
     }
 
     private func lowerBound(_ key: [UInt8]) -> Int {
-        var low = 0
-        var high = keys.count
-        while low < high {
-            let middle = (low + high) / 2
-            if keys[middle].lexicographicallyPrecedes(key) {
-                low = middle + 1
-            } else {
-                high = middle
-            }
-        }
-        return low
+        keys.indices.partitionPoint { keys[$0].lexicographicallyPrecedes(key) }
     }
 }

@@ -2,6 +2,8 @@
 // Belongs here: versions and the journal. Never here: executing requests (ModelStore+Requests.swift).
 // Source: Rules.md S1, S2. Invariant: the versions of a key are in order of their revisions.
 
+internal import BinarySearch
+
 /// The store that histories are replayed on.
 package struct ModelStore: Sendable {
     /// The state of a key after one change.
@@ -56,15 +58,10 @@ package struct ModelStore: Sendable {
     /// The version of a key at a revision; nil if the key did not exist.
     package func version(_ key: Int, at revision: Int64) -> Version? {
         let all = versions[key]
-        var low = 0
-        var high = all.count
-        if let last = all.last, last.modRevision <= revision { low = high }
-        while low < high {
-            let middle = (low + high) / 2
-            if all[middle].modRevision <= revision { low = middle + 1 } else { high = middle }
-        }
-        guard low > 0, all[low - 1].isLive else { return nil }
-        return all[low - 1]
+        if let last = all.last, last.modRevision <= revision { return last.isLive ? last : nil }
+        let count = all.indices.partitionPoint { all[$0].modRevision <= revision }
+        guard count > 0, all[count - 1].isLive else { return nil }
+        return all[count - 1]
     }
 
     package func keyValue(_ key: Int, _ version: Version) -> KeyValue {

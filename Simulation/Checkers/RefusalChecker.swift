@@ -3,6 +3,8 @@
 // have their own checkers.
 // Source: Rules.md P4, P6, T5 to T7, T11, T14; the texts are those of etcd's rpctypes/error.go.
 
+internal import BinarySearch
+
 @testable import Etcd
 
 /// The shortages of a run that justify rejections; times are in microseconds, and nil if the shortage never occurred.
@@ -115,13 +117,7 @@ package struct RefusalChecker {
 
     /// The newest revision that may have existed at a time.
     private func newest(begunBy time: UInt64) -> Int64 {
-        var low = 0
-        var high = earliest.count
-        while low < high {
-            let middle = (low + high) / 2
-            if earliest[middle] <= time { low = middle + 1 } else { high = middle }
-        }
-        return Int64(low) + 1
+        Int64(earliest.indices.partitionPoint { earliest[$0] <= time }) + 1
     }
 
     private func wasAbsent(_ key: [UInt8], from: Int64, through: Int64) -> Bool {

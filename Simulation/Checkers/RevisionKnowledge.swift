@@ -3,6 +3,8 @@
 // Why: a revision that a client has seen is committed. It was created no later than that, and a linearizable call that
 // begins afterward must not return an older one.
 
+internal import BinarySearch
+
 /// The bounds on revisions and times that follow from the response headers of a history.
 package struct RevisionKnowledge: Sendable {
     /// A revision in a response header, and the time at which a client received it.
@@ -57,13 +59,8 @@ package struct RevisionKnowledge: Sendable {
 
     /// The newest revision that was known before a time; nil if none was.
     package func newest(before time: UInt64) -> Observation? {
-        var low = 0
-        var high = runningMaximum.count
-        while low < high {
-            let middle = (low + high) / 2
-            if runningMaximum[middle].at < time { low = middle + 1 } else { high = middle }
-        }
-        return low > 0 ? runningMaximum[low - 1] : nil
+        let count = runningMaximum.indices.partitionPoint { runningMaximum[$0].at < time }
+        return count > 0 ? runningMaximum[count - 1] : nil
     }
 
     /// When `revision` or a later one was first observed, which is an upper bound on its creation time.

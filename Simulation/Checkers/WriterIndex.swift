@@ -2,6 +2,8 @@
 // Belongs here: facts from the writes themselves. Never here: facts from reads and watches (GapEvidence.swift).
 // Why: a unique value identifies its write even if the response was lost.
 
+internal import BinarySearch
+
 struct WriterIndex {
     private struct WrittenValue: Hashable {
         let key: Int
@@ -67,13 +69,7 @@ struct WriterIndex {
     }
 
     private func count(_ key: Int, below revision: Int64) -> Int {
-        var low = 0
-        var high = revisions[key].count
-        while low < high {
-            let middle = (low + high) / 2
-            if revisions[key][middle] < revision { low = middle + 1 } else { high = middle }
-        }
-        return low
+        revisions[key].indices.partitionPoint { revisions[key][$0] < revision }
     }
 
     /// Visits the puts of a request; given a response, only those of the branch taken.

@@ -3,6 +3,8 @@
 // Source: Rules.md A7: adjacent ranges count as one. Invariant: ranges are sorted and separated by gaps, so the set
 // covers a range if and only if a single stored range does.
 
+internal import BinarySearch
+
 /// A set of keys made of half-open ranges.
 package struct KeyRanges: Equatable {
     fileprivate struct Range: Equatable {
@@ -65,13 +67,8 @@ package struct KeyRanges: Equatable {
     }
 
     private func last(notAfter key: Bytes) -> Range? {
-        var low = 0
-        var high = ranges.count
-        while low < high {
-            let middle = (low + high) / 2
-            if key < ranges[middle].start { high = middle } else { low = middle + 1 }
-        }
-        return low == 0 ? nil : ranges[low - 1]
+        let count = ranges.indices.partitionPoint { !(key < ranges[$0].start) }
+        return count == 0 ? nil : ranges[count - 1]
     }
 }
 

@@ -2,6 +2,7 @@
 // Belongs here: listing, and following the log by file name. Never here: reading contents (ArchiveReplay.swift).
 // Segments may overlap: a deposed leader can finish an upload after its successor has continued the chain.
 
+internal import BinarySearch
 internal import Storage
 
 /// The files of a chain: an unbroken Raft log of one timeline (a cluster's history since its bootstrap or restore).
@@ -52,12 +53,7 @@ package struct ArchiveChain {
 
     /// The position in `segments` of the first segment that ends after entry `index`.
     private func firstPosition(after index: UInt64) -> Int {
-        var (low, high) = (0, segments.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if segments[middle].end.index > index { high = middle } else { low = middle + 1 }
-        }
-        return low
+        segments.indices.partitionPoint { segments[$0].end.index <= index }
     }
 
     /// Whether another segment ends at the same index with a different database hash.

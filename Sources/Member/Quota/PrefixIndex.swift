@@ -2,6 +2,7 @@
 // Belongs here: the search. Never here: rules and accounts (QuotaAccounts.swift).
 // Every put is looked up, so the prefixes share one array, and the search needs no reference counting.
 
+internal import BinarySearch
 internal import Etcd
 internal import Glibc
 
@@ -39,19 +40,16 @@ struct PrefixIndex {
                 let order = memcmp(start + range.lowerBound, keyStart, min(range.count, key.count))
                 return order == 0 && range.count > key.count ? 1 : order
             }
-            var (low, high) = (0, entries.count)
+            let end = entries.count
             // A put is looked up twice in a row, to admit it and to count it.
-            if lastCount > 0, order(lastCount - 1) == 0, lastCount == high || order(lastCount) > 0 {
+            if lastCount > 0, order(lastCount - 1) == 0, lastCount == end || order(lastCount) > 0 {
                 return (lastCount - 1, lastCount)
             }
-            while low < high {
-                let middle = (low + high) / 2
-                if order(middle) > 0 { high = middle } else { low = middle + 1 }
-            }
+            let count = entries.indices.partitionPoint { order($0) <= 0 }
             // Every prefix of the key is also a prefix of the last entry that does not sort after it.
-            var position = low - 1
+            var position = count - 1
             while position >= 0, order(position) != 0 { position = entries[position].outer }
-            return (position < 0 ? nil : position, low)
+            return (position < 0 ? nil : position, count)
         }
         lastCount = count
         return found

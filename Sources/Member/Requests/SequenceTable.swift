@@ -1,6 +1,8 @@
 // SequenceTable.swift: values under ascending sequence numbers, which are removed in any order.
 // Belongs here: numbering, lookup and storage. Never here: what the values mean (ForwardTable.swift).
 
+internal import BinarySearch
+
 /// A table that iterates in the order of insertion, and whose memory follows the number of its values.
 ///
 /// An array indexed by sequence would not do: while one value stays, it would grow with every later one.
@@ -57,13 +59,8 @@ struct SequenceTable<Value> {
     }
 
     private func position(of sequence: UInt64) -> Int? {
-        var (low, high) = (0, slots.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if slots[middle].sequence == sequence { return middle }
-            if slots[middle].sequence < sequence { low = middle + 1 } else { high = middle }
-        }
-        return nil
+        let position = slots.indices.partitionPoint { slots[$0].sequence < sequence }
+        return position < slots.count && slots[position].sequence == sequence ? position : nil
     }
 
     /// Drops the empty slots once they are the majority, which takes constant time per removal.

@@ -7,6 +7,7 @@
 // Rows are read in id order, which needs none of the table's indexes. Per-key state is kept in a temporary database on
 // disk, so memory does not grow with the table.
 
+internal import BinarySearch
 internal import Formatting
 internal import Storage
 
@@ -297,9 +298,8 @@ final class KineRows: KineContent {
             guard readable < Self.revisionMax else { return nil }
             (broken, readable) = (readable, readable + 2 * (readable - revision))
         }
-        while readable - broken > 1 {
-            let middle = broken + (readable - broken) / 2
-            if try isReadable(middle) { readable = middle } else { broken = middle }
+        readable = try (broken + 1..<readable).partitionPoint { (id) throws(CommandError) in
+            try !isReadable(id)
         }
         return try isReadable(readable) && probe.hasRow ? probe.integer(0) : nil
     }

@@ -2,6 +2,7 @@
 // Belongs here: their state. Never here: creating, delivering and canceling (WatchHub.swift).
 // Source: Rules.md W1-W9.
 
+internal import BinarySearch
 internal import Etcd
 
 final class Watcher {
@@ -138,13 +139,7 @@ package final class WatchStream {
     }
 
     private func firstIndex(notBefore id: Int64) -> Int {
-        var low = 0
-        var high = watchers.count
-        while low < high {
-            let middle = (low + high) / 2
-            if watchers[middle].id < id { low = middle + 1 } else { high = middle }
-        }
-        return low
+        watchers.indices.partitionPoint { watchers[$0].id < id }
     }
 }
 

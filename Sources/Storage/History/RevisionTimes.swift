@@ -3,6 +3,8 @@
 // Source: Undo.md, "How times are recorded". Each row covers a range of revisions. A leader records nothing while it
 // distrusts its clock, so the revisions between two rows may have no time.
 
+internal import BinarySearch
+
 /// Consecutive revisions that were created in the same second.
 package struct TimeSpan: Equatable, Sendable {
     package var first: Int64
@@ -100,15 +102,10 @@ package struct RevisionTimes {
     /// The candidates, ignoring clock jumps: the last revision labeled before `second`, and unlabeled ones after it.
     private func revisions(atLabel second: Int64) throws(StorageError) -> ClosedRange<Int64> {
         let current = try KeyReader(connection: connection).currentRevision()
-        var (low, high): (Int64, Int64) = (0, current)
-        while low < high {
-            let middle = high - (high - low) / 2
-            if try span(atOrBefore: middle)?.second ?? .min < second {
-                low = middle
-            } else {
-                high = middle - 1
-            }
-        }
+        let low =
+            try (1..<current + 1).partitionPoint { (revision) throws(StorageError) in
+                try span(atOrBefore: revision)?.second ?? .min < second
+            } - 1
         // The next span begins at `low + 1`, if there is one.
         let latest = max(1, low)
         return min(try span(atOrBefore: low)?.last ?? 0, latest)...latest

@@ -2,6 +2,8 @@
 // Belongs here: creating, recycling, removing files. Never here: frames (LogStore+Flush.swift).
 // Invariant: sequence numbers have no gaps; files are added and removed durably, one at a time, and only at the ends.
 
+internal import BinarySearch
+
 extension LogStore {
     /// Releases every segment that holds only entries up to `index`.
     ///
@@ -45,18 +47,10 @@ extension LogStore {
         guard last > table.base else { return min(index, table.base) }
         let starts = segmentStarts()
         let end = position(of: last + 1, starts)
-        var low = table.base
-        var high = last
-        // Binary search for the highest index that leaves at least `keepingBytes`.
-        while low < high {
-            let middle = high - (high - low) / 2
-            if end - position(of: middle + 1, starts) >= keepingBytes {
-                low = middle
-            } else {
-                high = middle - 1
-            }
-        }
-        return low
+        // Find the highest index that leaves at least `keepingBytes`.
+        return (table.base + 1..<last + 1).partitionPoint {
+            end - position(of: $0 + 1, starts) >= keepingBytes
+        } - 1
     }
 
     /// The size of the log after entry `index`, including headers and records other than entries.

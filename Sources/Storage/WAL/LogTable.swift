@@ -2,6 +2,7 @@
 // Belongs here: mapping an entry index to its location and term. Never here: files, locks.
 // Invariants: one location per index from base + 1 to last; terms never decrease along the log.
 
+internal import BinarySearch
 internal import DequeModule
 
 struct LogLocation: Equatable {
@@ -78,12 +79,7 @@ struct LogTable {
     func term(of index: UInt64) -> UInt64? {
         guard index >= base && index <= last else { return nil }
         guard index > base else { return baseTerm }
-        var low = 0
-        var high = runs.count
-        while low < high {
-            let middle = (low + high) / 2
-            if runs[middle].first <= index { low = middle + 1 } else { high = middle }
-        }
-        return low == 0 ? baseTerm : runs[low - 1].term
+        let count = runs.indices.partitionPoint { runs[$0].first <= index }
+        return count == 0 ? baseTerm : runs[count - 1].term
     }
 }
