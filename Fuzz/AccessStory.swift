@@ -156,7 +156,7 @@ struct AccessStory {
     private func isCanceled(_ call: FakeCall) -> Bool {
         guard let message = call.messages.first else { return call.status != .ok }
         do throws(WireError) {
-            return try DecodedRefusal(decoding: message).canceled
+            return try ReceivedWatchResponse(decoding: message).canceled
         } catch {
             preconditionFailure("an answer that nobody can read: \(error)")
         }

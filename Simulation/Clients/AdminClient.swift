@@ -2,7 +2,6 @@
 // Belongs here: its requests, each retried until applied. Never here: checking access (Checkers/GrantChecker.swift).
 
 @testable import Calls
-@testable import EtcdResponses
 @testable import Etcd
 
 /// One administrator, with the role "root".
@@ -156,7 +155,7 @@ final class AdminClient: SimulatedClient {
 
     private func revision(_ bytes: [UInt8]) -> Int64? {
         do throws(WireError) {
-            return try DecodedHeaderOnlyResponse(decoding: bytes).revision
+            return try ReceivedHeaderResponse(decoding: bytes).revision
         } catch {
             world.fail("codec", "the response to an auth change cannot be read: \(error)")
             return nil

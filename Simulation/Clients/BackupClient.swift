@@ -2,7 +2,6 @@
 // Belongs here: requesting snapshots, checking their consistency. Never here: serving them (Services/API).
 // Source: Rules.md M8: chunks of whole pages, then the SHA-256 of all of them.
 
-@testable import EtcdResponses
 @testable import Calls
 @testable import Etcd
 @testable import Storage
@@ -51,7 +50,7 @@ final class BackupClient: SimulatedClient {
         {
             [self] bytes in
             do throws(WireError) {
-                backup.add(try DecodedSnapshotResponse(decoding: bytes).blob.array)
+                backup.add(try SnapshotPart(decoding: bytes).blob.array)
             } catch {
                 world.fail("codec", "a part of a backup cannot be read: \(error)")
             }

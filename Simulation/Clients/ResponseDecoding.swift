@@ -1,7 +1,6 @@
 // ResponseDecoding.swift: decodes the bytes of a response into a history's `Response`.
 // Belongs here: conversion from etcd's messages. Never here: requests (RequestEncoding.swift).
 
-@testable import EtcdResponses
 @testable import Calls
 @testable import Etcd
 
@@ -9,32 +8,32 @@ extension Response {
     init(to request: Request, _ bytes: [UInt8]) throws(WireError) {
         switch request {
         case .put:
-            let read = try DecodedPutResponse(decoding: bytes)
+            let read = try ReceivedPutResponse(decoding: bytes)
             self.init(revision: read.revision, read.body)
         case .range:
-            let read = try DecodedRangeResponse(decoding: bytes)
+            let read = try ReceivedRangeResponse(decoding: bytes)
             self.init(revision: read.revision, read.body)
         case .deleteRange:
-            let read = try DecodedDeleteRangeResponse(decoding: bytes)
+            let read = try ReceivedDeleteRangeResponse(decoding: bytes)
             self.init(revision: read.revision, read.body)
         case .txn:
-            let read = try DecodedTxnResponse(decoding: bytes)
+            let read = try ReceivedTxnResponse(decoding: bytes)
             self.init(
                 revision: read.revision,
                 .txn(succeeded: read.succeeded, answers: read.responses.compactMap(\.body)))
         case .compact:
-            self.init(revision: try DecodedHeaderOnlyResponse(decoding: bytes).revision, .compact)
+            self.init(revision: try ReceivedHeaderResponse(decoding: bytes).revision, .compact)
         case .leaseGrant:
-            let read = try DecodedLeaseResponse(decoding: bytes)
+            let read = try ReceivedLeaseResponse(decoding: bytes)
             self.init(revision: read.revision, .leaseGrant(id: read.id, ttl: read.ttl))
         case .leaseRevoke:
             self.init(
-                revision: try DecodedHeaderOnlyResponse(decoding: bytes).revision, .leaseRevoke)
+                revision: try ReceivedHeaderResponse(decoding: bytes).revision, .leaseRevoke)
         case .leaseKeepAlive:
-            let read = try DecodedLeaseResponse(decoding: bytes)
+            let read = try ReceivedLeaseResponse(decoding: bytes)
             self.init(revision: read.revision, .leaseKeepAlive(ttl: read.ttl))
         case .leaseTimeToLive:
-            let read = try DecodedTimeToLiveResponse(decoding: bytes)
+            let read = try ReceivedLeaseResponse(decoding: bytes)
             self.init(
                 revision: read.revision,
                 .leaseTimeToLive(ttl: read.ttl, granted: read.granted))
@@ -51,23 +50,23 @@ extension WireKeyValue {
     }
 }
 
-extension DecodedPutResponse {
+extension ReceivedPutResponse {
     fileprivate var body: ResponseBody { .put(previous: prevKV?.plain) }
 }
 
-extension DecodedRangeResponse {
+extension ReceivedRangeResponse {
     fileprivate var body: ResponseBody {
         .range(RangeResult(kvs.map(\.plain), count: Int(count), more: more))
     }
 }
 
-extension DecodedDeleteRangeResponse {
+extension ReceivedDeleteRangeResponse {
     fileprivate var body: ResponseBody {
         .deleteRange(deleted: Int(deleted), previous: prevKVs.map(\.plain))
     }
 }
 
-extension DecodedResponseOp {
+extension ReceivedResponseOp {
     fileprivate var body: ResponseBody? {
         switch self {
         case .none: nil
@@ -80,11 +79,10 @@ extension DecodedResponseOp {
     }
 }
 
-extension DecodedEvent {
+extension ReceivedEvent {
     var plain: WatchEvent {
-        let kv = kv ?? WireKeyValue()
         let change: WatchEvent.Change =
-            type == 1 ? .delete(key: kv.key.array, modRevision: kv.modRevision) : .put(kv.plain)
+            isDelete ? .delete(key: kv.key.array, modRevision: kv.modRevision) : .put(kv.plain)
         return WatchEvent(change, previous: prevKV?.plain)
     }
 }

@@ -2,7 +2,6 @@
 // Belongs here: login, requests, recording outcomes. Never here: checking them (Checkers/GrantChecker.swift).
 
 @testable import Calls
-@testable import EtcdResponses
 @testable import Etcd
 
 final class UserClient: SimulatedClient {
@@ -92,7 +91,7 @@ final class UserClient: SimulatedClient {
 
     private func storeToken(_ bytes: [UInt8]) {
         do throws(WireError) {
-            token = try DecodedAuthenticateResponse(decoding: bytes).token
+            token = try ReceivedAuthenticateResponse(decoding: bytes).token
             world.marks.reach(.loggedIn)
         } catch {
             world.fail("codec", "the response to a login cannot be read: \(error)")
@@ -228,7 +227,7 @@ final class UserClient: SimulatedClient {
         request.rangeEnd = Bytes(span.end)
         let invoked = world.now.microseconds
         var call: SimulatedCall?
-        let end: (DecodedWatchResponse?) -> Void = { [self] response in
+        let end: (ReceivedWatchResponse?) -> Void = { [self] response in
             guard let open = call else { return }
             call = nil
             open.cancel()
@@ -244,7 +243,7 @@ final class UserClient: SimulatedClient {
             machine, .watch, WatchRequest.create(request).encoded(), token: token
         ) { [self] bytes in
             do throws(WireError) {
-                end(try DecodedWatchResponse(decoding: bytes))
+                end(try ReceivedWatchResponse(decoding: bytes))
             } catch {
                 world.fail("codec", "a watch response cannot be read: \(error)")
             }
@@ -255,7 +254,7 @@ final class UserClient: SimulatedClient {
     }
 
     /// Records whether a watch was allowed; a denial carries the revision at which permissions were checked.
-    private func note(_ response: DecodedWatchResponse, of grant: Int, _ invoked: UInt64) {
+    private func note(_ response: ReceivedWatchResponse, of grant: Int, _ invoked: UInt64) {
         let reason = response.cancelReason
         if response.canceled, reason.hasSuffix(EtcdError.invalidAuthToken.rawValue) {
             return loseToken(isLocal: true)

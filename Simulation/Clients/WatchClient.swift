@@ -4,7 +4,6 @@
 
 import Raft
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 
@@ -197,13 +196,13 @@ final class WatchClient: SimulatedClient {
 
     private func receive(_ bytes: [UInt8]) {
         do throws(WireError) {
-            note(try DecodedWatchResponse(decoding: bytes))
+            note(try ReceivedWatchResponse(decoding: bytes))
         } catch {
             world.fail("codec", "a watch response cannot be read: \(error)")
         }
     }
 
-    private func note(_ response: DecodedWatchResponse) {
+    private func note(_ response: ReceivedWatchResponse) {
         guard response.watchID > 0 else {
             // A response without a watch ID is either a rejected create request or the response to a progress request.
             if response.canceled { return handleRejection() }

@@ -4,7 +4,6 @@
 
 import Lab
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 
@@ -144,8 +143,8 @@ extension ServerTrial {
     private func receive(_ bytes: [UInt8]) {
         guard let fault, !hasWatchEvent else { return }
         do throws(WireError) {
-            for event in try DecodedWatchResponse(decoding: bytes).events {
-                let text = String(decoding: event.kv?.value.array ?? [], as: UTF8.self)
+            for event in try ReceivedWatchResponse(decoding: bytes).events {
+                let text = String(decoding: event.kv.value.array, as: UTF8.self)
                 guard let began = UInt64(text), began >= fault.time.microseconds else { continue }
                 hasWatchEvent = true
                 return log.note(

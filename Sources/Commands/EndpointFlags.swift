@@ -211,7 +211,8 @@ struct EndpointFlags {
     func logIn(_ client: GRPCClient, at url: EndpointURL) throws(ClientError) -> String {
         guard let login, url.scheme != .http || allowsPlainLogin else { return "" }
         do throws(ClientError) {
-            return (try client.call(.authenticate, login.encoded()) as LoginToken).token
+            return (try client.call(.authenticate, login.encoded()) as ReceivedAuthenticateResponse)
+                .token
         } catch .refused(EtcdError.authNotEnabled.status) {
             // As in etcdctl, the call proceeds without a token.
             return ""

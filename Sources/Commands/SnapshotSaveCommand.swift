@@ -58,7 +58,7 @@ enum SnapshotSaveCommand {
 
     /// A member passes health checks for an election timeout after losing its leader, but already sends local state.
     private static func isLeaderless(_ client: ClusterClient) throws(CommandError) -> Bool {
-        (try client.call(.status, StatusRequest.empty) as DecodedStatusResponse).leader == 0
+        (try client.call(.status, StatusRequest.empty) as StatusResponse).leader == 0
     }
 
     /// Writes the received parts and verifies the checksum; returns the length without the checksum.

@@ -99,7 +99,7 @@ final class FollowSession: UrgentWork {
     }
 
     private func readStatus() throws(StandbyFailure) {
-        let status: SourceStatus = try source.call(.status)
+        let status: StatusResponse = try source.call(.status)
         if status.raftIndex > store.record.sourceIndex {
             try store.apply(.sourceIndex(status.raftIndex))
         }
@@ -108,8 +108,8 @@ final class FollowSession: UrgentWork {
     }
 
     /// etcd reports its quota in Status from 3.6 on.
-    func quota(in status: SourceStatus) -> SourceQuota {
-        status.quotaBytes > 0 ? .bytes(status.quotaBytes) : quotaInMetrics()
+    func quota(in status: StatusResponse) -> SourceQuota {
+        status.dbSizeQuota > 0 ? .bytes(status.dbSizeQuota) : quotaInMetrics()
     }
 
     /// Applies events during all other work, if relayed writes wait for them.

@@ -52,7 +52,7 @@ final class LeaseMirror {
     ///
     /// - Parameter readsAll: whether to read the TTLs of known leases too, whose IDs may have been granted again.
     @discardableResult
-    func synchronize(readsAll: Bool = false) throws(StandbyFailure) -> [SourceLease] {
+    func synchronize(readsAll: Bool = false) throws(StandbyFailure) -> [ReceivedLeaseResponse] {
         let start = store.host.now
         let ids = try source.leaseIDs()
         schedule.ran(for: store.host.now.since(start), until: store.host.now)
@@ -76,7 +76,7 @@ final class LeaseMirror {
         return leases
     }
 
-    private func apply(_ leases: [SourceLease])
+    private func apply(_ leases: [ReceivedLeaseResponse])
         throws(StandbyFailure)
     {
         let changed = leases.filter { known[$0.id] != $0.granted }
@@ -90,15 +90,17 @@ final class LeaseMirror {
     /// The lease whose next renewal is furthest from being overdue; nil if all are overdue or never renewed.
     ///
     /// - Parameter interval: the longest time between two renewals, in seconds; 0 for half of the TTL.
-    func longestWait(among leases: [SourceLease], interval: Int64) throws(StandbyFailure) -> (
-        lease: SourceLease, seconds: Int64
-    )? {
+    func longestWait(among leases: [ReceivedLeaseResponse], interval: Int64) throws(StandbyFailure)
+        -> (
+            lease: ReceivedLeaseResponse, seconds: Int64
+        )?
+    {
         #if SIMULATION
             if StandbyBug.renewalsIgnored.isPlanted { return nil }
         #endif
         let waits = leases.filter { $0.granted != SourceClient.witnessSeconds }.map { lease in
             // One second makes up for the rounding of `remaining`, and another for a late renewal.
-            let age = lease.granted - max(0, min(lease.remaining, 2 * lease.granted + 60))
+            let age = lease.granted - max(0, min(lease.ttl, 2 * lease.granted + 60))
             return (
                 lease: lease,
                 seconds: (interval > 0 ? min(interval, lease.granted) : lease.granted / 2) + 2 - age
@@ -115,9 +117,11 @@ final class LeaseMirror {
     }
 
     /// Those of the leases that have keys, other than Kubernetes objects.
-    func withClientKeys(_ leases: [SourceLease]) throws(StandbyFailure) -> [SourceLease] {
+    func withClientKeys(_ leases: [ReceivedLeaseResponse]) throws(StandbyFailure)
+        -> [ReceivedLeaseResponse]
+    {
         try store.read { (keys, _) throws(StorageError) in
-            var found: [SourceLease] = []
+            var found: [ReceivedLeaseResponse] = []
             for lease in leases where try keys.hasKubernetesObject(lease: lease.id) == false {
                 found.append(lease)
             }

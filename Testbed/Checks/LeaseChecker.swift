@@ -3,7 +3,6 @@
 
 import Calls
 import Etcd
-import EtcdResponses
 import Formatting
 import SimulationShared
 
@@ -91,7 +90,7 @@ final class LeaseChecker: Checker {
             if let key = call.releasedKey { deleted(KeyBounds(start: key, end: .single)) }
         case .request: for lease in call.leases.compactMap({ self[$0] }) { use(lease, in: call) }
         case .response(_, let message) where [.leaseGrant, .leaseKeepAlive].contains(call.method):
-            if let response = DecodedLeaseResponse(valid: message) { handle(response, of: call) }
+            if let response = ReceivedLeaseResponse(valid: message) { handle(response, of: call) }
         case .ended(_, .status(let status)) where status == EtcdError.leaseNotFound.status:
             if Set(call.leases).count == 1 { markNotified(self[call.leases.first]) }
         case .ended(_, .canceled) where call.method == .leaseKeepAlive && call.waitingSince == nil:
@@ -105,7 +104,7 @@ final class LeaseChecker: Checker {
         }
     }
 
-    private func handle(_ response: DecodedLeaseResponse, of call: Call) {
+    private func handle(_ response: ReceivedLeaseResponse, of call: Call) {
         guard response.ttl > 0 else { return markNotified(self[response.id]) }
         if call.method == .leaseGrant {
             // The program may have abandoned its older leases, so expect no renewals until it sends one.

@@ -3,7 +3,6 @@
 
 import Calls
 import Etcd
-import EtcdResponses
 import SimulationShared
 
 final class LockChecker: Checker {
@@ -128,7 +127,7 @@ final class LockChecker: Checker {
             let id = LeaseRevokeRequest(valid: message)?.id
             release { $0.lease == id }
         case (.response(_, let message), .leaseKeepAlive):
-            if let response = DecodedLeaseResponse(valid: message), response.ttl <= 0 {
+            if let response = ReceivedLeaseResponse(valid: message), response.ttl <= 0 {
                 ended(response.id, at: response.revision)
             }
         case (.ended(let call, .status(EtcdError.leaseNotFound.status)), _)

@@ -3,7 +3,6 @@
 
 import Calls
 import Etcd
-import EtcdResponses
 import SimulationShared
 
 final class LoginChecker: Checker {
@@ -29,7 +28,7 @@ final class LoginChecker: Checker {
             // A program that logs in for each request is never refused.
             if pending == nil, journal.cause?.kind == .token { journal.pass(.noNewLogin) }
         case .response(let call, let message) where call.method == .watch:
-            let response = DecodedWatchResponse(valid: message) ?? .empty
+            let response = ReceivedWatchResponse(valid: message) ?? .empty
             // etcd's protocol gives a refused watch no status code, only this text.
             let invalidToken = WatchCancelReason.refused(EtcdError.invalidAuthToken.status)
             if response.cancelReason == invalidToken { refused(call) }

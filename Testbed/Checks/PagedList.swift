@@ -2,7 +2,6 @@
 // Belongs here: recognizing the next page. Never here: the watch that follows the list (WatchWindows.swift).
 
 import Etcd
-import EtcdResponses
 import SimulationShared
 
 final class PagedList {
@@ -20,7 +19,7 @@ final class PagedList {
     var isChangeSeen = false
 
     /// Nil unless the response is truncated and sorted by key.
-    init?(_ request: RangeRequest, _ response: DecodedRangeResponse, of client: Client) {
+    init?(_ request: RangeRequest, _ response: ReceivedRangeResponse, of client: Client) {
         guard response.more, request.sortTarget == .key, let last = response.kvs.last else {
             return nil
         }
@@ -49,7 +48,7 @@ final class PagedList {
         return earlier != nil && reader.mayContinue(client, from: began) ? earlier : nil
     }
 
-    func add(_ page: DecodedRangeResponse) {
+    func add(_ page: ReceivedRangeResponse) {
         hasSeveralPages = true
         lastKey = page.more ? page.kvs.last?.key.detached : nil
     }

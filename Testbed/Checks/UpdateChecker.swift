@@ -2,7 +2,6 @@
 // Belongs here: finding such writes, and judging them. Never here: making the change (Injector+Races.swift).
 
 import Etcd
-import EtcdResponses
 import SimulationShared
 
 final class UpdateChecker: Checker {

@@ -4,7 +4,6 @@
 
 import Calls
 import Etcd
-import EtcdResponses
 import SimulationShared
 
 final class WatchChecker: Checker {
@@ -177,7 +176,7 @@ final class WatchChecker: Checker {
             default: break
             }
         case .response(_, let message):
-            if let response = DecodedWatchResponse(valid: message) { handle(response, of: call) }
+            if let response = ReceivedWatchResponse(valid: message) { handle(response, of: call) }
         case .ended(_, let ending):
             requests[ObjectIdentifier(call)] = nil
             for watch in streamWatches {
@@ -186,7 +185,7 @@ final class WatchChecker: Checker {
         }
     }
 
-    private func handle(_ response: DecodedWatchResponse, of call: Call) {
+    private func handle(_ response: ReceivedWatchResponse, of call: Call) {
         let stream = ObjectIdentifier(call)
         if response.created {
             guard let request = requests[stream]?.first else { return }
@@ -214,7 +213,7 @@ final class WatchChecker: Checker {
             } else if response.canceled {
                 watch.finish(.failed("the member canceled it"))
             } else {
-                let revision = response.events.last?.kv?.modRevision ?? response.revision
+                let revision = response.events.last?.kv.modRevision ?? response.revision
                 watch.delivered = max(watch.delivered, revision)
             }
         }

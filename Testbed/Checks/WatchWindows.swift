@@ -2,7 +2,6 @@
 // Belongs here: what it knows, and up to which revision. Never here: writing in the window (Injector+Races.swift).
 
 import Etcd
-import EtcdResponses
 import SimulationShared
 
 struct WatchWindows {
@@ -38,7 +37,7 @@ struct WatchWindows {
     private var pagedLists: [PagedList] = []
 
     mutating func record(
-        _ request: RangeRequest, _ response: DecodedRangeResponse, at revision: Int64,
+        _ request: RangeRequest, _ response: ReceivedRangeResponse, at revision: Int64,
         of client: Client
     ) {
         let bounds = KeyBounds(key: request.key, rangeEnd: request.rangeEnd)

@@ -3,7 +3,6 @@
 
 import Calls
 import Etcd
-import EtcdResponses
 import SimulationShared
 import Transport
 
@@ -33,9 +32,9 @@ final class Administrator {
 
     /// Whether a member responds and reports that it has no leader.
     func isLeaderless(_ member: Member) async -> Bool {
-        guard case .success(let bytes) = await send(.status, LeaderStatus(), to: member)
+        guard case .success(let bytes) = await send(.status, StatusRequest.empty, to: member)
         else { return false }
-        return LeaderStatus(valid: bytes)?.leader == 0
+        return StatusResponse(valid: bytes)?.leader == 0
     }
 
     // MARK: keys and leases
@@ -63,7 +62,7 @@ final class Administrator {
             ($0.key, $0.rangeEnd) = (bounds.start, bounds.rangeEnd)
             ($0.limit, $0.keysOnly, $0.sortOrder) = (1, true, .descend)
         }
-        let found: DecodedRangeResponse = try await call(.range, list)
+        let found: ReceivedRangeResponse = try await call(.range, list)
         return found.kvs.first?.key
     }
 
@@ -87,7 +86,7 @@ final class Administrator {
             $0.result = ifExists ? .greater : .equal
         }
         let txn = TxnRequest.with { ($0.compare, $0.success) = ([condition], [.put(put)]) }
-        let response: DecodedTxnResponse = try await call(.txn, txn)
+        let response: ReceivedTxnResponse = try await call(.txn, txn)
         return response.succeeded ? response.revision : nil
     }
 
@@ -112,7 +111,7 @@ final class Administrator {
     @discardableResult
     func delete(_ key: Bytes) async throws -> Int64 {
         let request = DeleteRangeRequest.with { $0.key = key }
-        return try await (call(.deleteRange, request) as DecodedHeaderOnlyResponse).revision
+        return try await (call(.deleteRange, request) as ReceivedHeaderResponse).revision
     }
 
     func compact(to revision: Int64) async throws {
@@ -163,7 +162,7 @@ final class Administrator {
         async throws -> Int64?
     {
         do {
-            let response: DecodedHeaderOnlyResponse = try await call(method, request)
+            let response: ReceivedHeaderResponse = try await call(method, request)
             return response.revision
         } catch ClientError.refused(let status) where status.code == tolerating {
             return nil
@@ -171,7 +170,7 @@ final class Administrator {
     }
 
     /// Tries the available members in turn, until one succeeds or returns an error that is not transient.
-    private func call<Response: DecodedResponse>(_ method: Method, _ request: some WireMessage)
+    private func call<Response: ReceivedResponse>(_ method: Method, _ request: some WireMessage)
         async throws -> Response
     {
         let transient: [GRPCCode] = [.unavailable, .deadlineExceeded, .unknown, .cancelled]
@@ -204,7 +203,7 @@ final class Administrator {
         let login = AuthenticateRequest.with { ($0.name, $0.password) = ("root", Self.password) }
         let response = await Self.exchange(.authenticate, login.encoded(), port: port, token: "")
         guard case .success(let bytes) = response else { return response }
-        token = DecodedAuthenticateResponse(valid: bytes)?.token ?? ""
+        token = ReceivedAuthenticateResponse(valid: bytes)?.token ?? ""
         return await Self.exchange(method, request.encoded(), port: port, token: token)
     }
 
@@ -220,16 +219,5 @@ final class Administrator {
                 return .failure(error)
             }
         }
-    }
-}
-
-/// A StatusResponse with only the leader's ID decoded.
-private nonisolated struct LeaderStatus: FieldMessage {
-    var leader: UInt64 = 0
-
-    static var empty: Self { Self() }
-
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(4, &leader)
     }
 }

@@ -2,7 +2,6 @@
 // Belongs here: recognizing them. Never here: counting them (Injector.swift).
 
 import Etcd
-import EtcdResponses
 
 enum Event: String, CaseIterable {
     /// Any request is sent.
@@ -39,16 +38,16 @@ enum Event: String, CaseIterable {
     private static func of(response: [UInt8], to call: Call) -> Event? {
         switch call.method {
         case .watch:
-            guard let response = DecodedWatchResponse(valid: response), !response.canceled else {
+            guard let response = ReceivedWatchResponse(valid: response), !response.canceled else {
                 return nil
             }
             return response.created ? .watch : response.events.isEmpty ? nil : .event
         case .leaseGrant: return .lease
         case .leaseKeepAlive:
-            return DecodedLeaseResponse(valid: response)?.ttl ?? 0 > 0 ? .keepalive : nil
+            return ReceivedLeaseResponse(valid: response)?.ttl ?? 0 > 0 ? .keepalive : nil
         case .lock, .campaign: return .lock
         case .txn:
-            return call.lock != nil && DecodedTxnResponse(valid: response)?.succeeded == true
+            return call.lock != nil && ReceivedTxnResponse(valid: response)?.succeeded == true
                 ? .lock : nil
         case .authenticate: return .login
         default: return nil

@@ -2,7 +2,6 @@
 // Belongs here: reading requests and responses. Never here: whether the client is right (Checks/).
 
 import Etcd
-import EtcdResponses
 
 extension TxnRequest {
     /// A request of the KV service as a transaction; nil for other methods.
@@ -162,7 +161,7 @@ extension Call {
 struct Execution {
     let revision: Int64
     let succeeded: Bool
-    private(set) var steps: [(request: RequestOp, response: DecodedResponseOp)] = []
+    private(set) var steps: [(request: RequestOp, response: ReceivedResponseOp)] = []
 
     var wrote: Bool { steps.contains { $0.request.isWrite } }
 
@@ -176,25 +175,27 @@ struct Execution {
 
     init?(_ call: Call, response: [UInt8]) {
         guard let txn = call.txn else { return nil }
-        var result = DecodedTxnResponse.empty
+        var result = ReceivedTxnResponse.empty
         switch call.method {
-        case .txn: result = DecodedTxnResponse(valid: response) ?? .empty
+        case .txn: result = ReceivedTxnResponse(valid: response) ?? .empty
         case .range:
-            let range = DecodedRangeResponse(valid: response) ?? .empty
-            (result.header, result.responses) = (range.header, [.range(range)])
+            let range = ReceivedRangeResponse(valid: response) ?? .empty
+            (result.sentHeader, result.responses) = (range.sentHeader, [.range(range)])
         // The chunks of a streamed range are not decoded; the first chunk counts as a read of the whole range.
         case .rangeStream: result.responses = [.range(.empty)]
         default:
-            (result.header, result.responses) = (
-                DecodedHeaderOnlyResponse(valid: response)?.header, [.none]
+            (result.sentHeader, result.responses) = (
+                ReceivedHeaderResponse(valid: response)?.sentHeader, [.none]
             )
         }
         if call.method != .txn { result.succeeded = true }
-        (revision, succeeded) = (result.header == nil ? .max : result.revision, result.succeeded)
+        (revision, succeeded) = (
+            result.sentHeader == nil ? .max : result.revision, result.succeeded
+        )
         add(txn, result)
     }
 
-    private mutating func add(_ txn: TxnRequest, _ result: DecodedTxnResponse) {
+    private mutating func add(_ txn: TxnRequest, _ result: ReceivedTxnResponse) {
         for step in zip(result.succeeded ? txn.success : txn.failure, result.responses) {
             if case (.txn(let inner), .txn(let innerResult)) = step {
                 add(inner, innerResult)

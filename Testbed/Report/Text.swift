@@ -3,7 +3,6 @@
 
 import Calls
 import Etcd
-import EtcdResponses
 import Formatting
 
 /// Escapes the characters that a terminal or XML parser would interpret.
@@ -81,7 +80,7 @@ extension Observation {
     private static func text(ofResponse message: [UInt8], to method: Method) -> String {
         switch method {
         case .watch:
-            let response = DecodedWatchResponse(valid: message) ?? .empty
+            let response = ReceivedWatchResponse(valid: message) ?? .empty
             if response.compactRevision > 0 { return "compacted to \(response.compactRevision)" }
             if response.canceled { return "canceled" }
             guard let last = response.events.last?.kv else {
@@ -91,10 +90,10 @@ extension Observation {
             return
                 "\(Units.count(response.events.count, "event")), \(last.key.text) at \(last.modRevision)"
         case .leaseGrant, .leaseKeepAlive:
-            return "TTL \(DecodedLeaseResponse(valid: message)?.ttl ?? 0)"
-        case .txn where DecodedTxnResponse(valid: message)?.succeeded == false:
+            return "TTL \(ReceivedLeaseResponse(valid: message)?.ttl ?? 0)"
+        case .txn where ReceivedTxnResponse(valid: message)?.succeeded == false:
             return "condition failed"
-        default: return "revision \(DecodedHeaderOnlyResponse(valid: message)?.revision ?? 0)"
+        default: return "revision \(ReceivedHeaderResponse(valid: message)?.revision ?? 0)"
         }
     }
 }

@@ -4,7 +4,6 @@
 
 import Testing
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import EtcdTestSupport
 
@@ -65,11 +64,11 @@ struct WireRandomTests {
     func ranges() throws {
         var random = WireRandom(seed: 21)
         for _ in 0..<300 {
-            let expected = DecodedRangeResponse(
-                header: DecodedHeader(value: random.header()),
+            let expected = ReceivedRangeResponse(
+                sentHeader: random.header(),
                 kvs: random.list(upTo: 20) { keyValue(&$0) }, more: random.bool(),
                 count: random.int64())
-            let header = try #require(expected.header).value
+            let header = expected.header
             var size = RangeResponseSize(header)
             var writer = ProtoWriter()
             writer.beginRangeResponse(header)
@@ -82,7 +81,7 @@ struct WireRandomTests {
             size.end(more: expected.more, count: expected.count)
             writer.endRangeResponse(more: expected.more, count: expected.count)
             #expect(writer.count == size.bytes)
-            #expect(try DecodedRangeResponse(decoding: writer.take()) == expected)
+            #expect(try ReceivedRangeResponse(decoding: writer.take()) == expected)
         }
     }
 
@@ -95,13 +94,15 @@ struct WireRandomTests {
                 canceled: random.bool(), compactRevision: random.int64(),
                 cancelReason: random.text(), fragment: random.bool())
             let events = random.list(upTo: 5) { random in
-                DecodedEvent(
-                    type: random.bool() ? 1 : 0, kv: keyValue(&random),
-                    prevKV: random.bool() ? keyValue(&random) : nil)
+                ReceivedEvent.with {
+                    $0.type = random.bool() ? 1 : 0
+                    $0.kv = keyValue(&random)
+                    $0.prevKV = random.bool() ? keyValue(&random) : nil
+                }
             }
             let encoded = try events.map { event in
                 let type = try #require(EventType(rawValue: event.type))
-                return try #require(event.kv).withView { kv in
+                return event.kv.withView { kv in
                     event.prevKV?.withView { EncodedEvent(type, kv, previous: $0) }
                         ?? EncodedEvent(type, kv, previous: nil)
                 }
@@ -110,12 +111,12 @@ struct WireRandomTests {
             writer.beginWatchResponse(head)
             for event in encoded { writer.appendEvent(event) }
             #expect(writer.count == encoded.reduce(head.encodedSize) { $0 + $1.field.count })
-            let expected = DecodedWatchResponse(
-                header: DecodedHeader(value: head.header), watchID: head.watchID,
+            let expected = ReceivedWatchResponse(
+                sentHeader: head.header, watchID: head.watchID,
                 created: head.created, canceled: head.canceled,
                 compactRevision: head.compactRevision, cancelReason: head.cancelReason,
                 fragment: head.fragment, events: events)
-            #expect(try DecodedWatchResponse(decoding: writer.take()) == expected)
+            #expect(try ReceivedWatchResponse(decoding: writer.take()) == expected)
         }
     }
 
@@ -124,33 +125,33 @@ struct WireRandomTests {
         var random = WireRandom(seed: 23)
         for _ in 0..<300 {
             let expected = txn(&random, depth: 3)
-            let header = try #require(expected.header).value
+            let header = expected.header
             var responses = DeferredLengths()
             write(expected.responses, &responses)
             let bytes = responses.take {
                 $0.beginTxnResponse(header, succeeded: expected.succeeded)
             }
-            #expect(try DecodedTxnResponse(decoding: bytes) == expected)
+            #expect(try ReceivedTxnResponse(decoding: bytes) == expected)
         }
     }
 
-    private func txn(_ random: inout WireRandom, depth: Int) -> DecodedTxnResponse {
-        DecodedTxnResponse(
-            header: DecodedHeader(value: random.header()), succeeded: random.bool(),
+    private func txn(_ random: inout WireRandom, depth: Int) -> ReceivedTxnResponse {
+        ReceivedTxnResponse(
+            sentHeader: random.header(), succeeded: random.bool(),
             responses: random.list(upTo: 4) { random in
-                let header = DecodedHeader(value: random.header())
+                let header = random.header()
                 switch Int.random(in: 0..<(depth > 0 ? 4 : 3), using: &random) {
                 case 0:
                     return .range(
-                        DecodedRangeResponse(
-                            header: header, kvs: random.list(upTo: 3) { keyValue(&$0) },
+                        ReceivedRangeResponse(
+                            sentHeader: header, kvs: random.list(upTo: 3) { keyValue(&$0) },
                             count: random.int64()))
                 case 1:
-                    return .put(DecodedPutResponse(header: header, prevKV: keyValue(&random)))
+                    return .put(ReceivedPutResponse(sentHeader: header, prevKV: keyValue(&random)))
                 case 2:
                     return .deleteRange(
-                        DecodedDeleteRangeResponse(
-                            header: header, deleted: random.int64(),
+                        ReceivedDeleteRangeResponse(
+                            sentHeader: header, deleted: random.int64(),
                             prevKVs: random.list(upTo: 3) { keyValue(&$0) }))
                 default:
                     return .txn(txn(&random, depth: depth - 1))
@@ -158,21 +159,21 @@ struct WireRandomTests {
             })
     }
 
-    private func write(_ responses: [DecodedResponseOp], _ output: inout DeferredLengths) {
+    private func write(_ responses: [ReceivedResponseOp], _ output: inout DeferredLengths) {
         for response in responses {
             switch response {
             case .none:
                 Issue.record("a transaction without a response")
             case .range(let range):
                 output.openResponseOp(.range)
-                output.content.beginRangeResponse(range.header?.value ?? .empty)
+                output.content.beginRangeResponse(range.header)
                 for kv in range.kvs { kv.withView { output.content.appendRangeKV($0) } }
                 output.content.endRangeResponse(more: range.more, count: range.count)
                 output.closeResponseOp()
             case .put(let put):
                 output.openResponseOp(.put)
                 put.prevKV?.withView {
-                    output.content.putResponse(put.header?.value ?? .empty, previous: $0)
+                    output.content.putResponse(put.header, previous: $0)
                 }
                 output.closeResponseOp()
             case .deleteRange(let delete):
@@ -180,12 +181,12 @@ struct WireRandomTests {
                 let start = output.content.count
                 for kv in delete.prevKVs { kv.withView { output.content.appendDeletedKV($0) } }
                 output.content.endDeleteRangeResponse(
-                    from: start, delete.header?.value ?? .empty, deleted: delete.deleted)
+                    from: start, delete.header, deleted: delete.deleted)
                 output.closeResponseOp()
             case .txn(let nested):
                 output.openResponseOp(.txn)
                 output.content.beginTxnResponse(
-                    nested.header?.value ?? .empty, succeeded: nested.succeeded)
+                    nested.header, succeeded: nested.succeeded)
                 write(nested.responses, &output)
                 output.closeResponseOp()
             }

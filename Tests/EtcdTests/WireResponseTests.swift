@@ -4,7 +4,6 @@
 
 import Testing
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import EtcdTestSupport
 

@@ -176,7 +176,7 @@ import Testing
         guard !create.isRangeEmpty else { return }
         let call = subject.rig.call(
             .watch, WatchRequest.create(create).encoded(), token: subject.token)
-        let response = try DecodedRefusal(decoding: try #require(call.messages.first))
+        let response = try ReceivedWatchResponse(decoding: try #require(call.messages.first))
         let isAllowed = subject.grant.allows(
             RangeRequest(key: Bytes(key), rangeEnd: Bytes(rangeEnd)))
         #expect(response.canceled != isAllowed, "\(key) to \(rangeEnd)")
@@ -200,24 +200,8 @@ extension AuthRandomTests.Subject {
         for lease in leased.keys {
             let request = LeaseTimeToLiveRequest(id: lease, keys: true)
             let call = rig.call(.leaseTimeToLive, request.encoded(), token: root)
-            let response = try DecodedLeaseKeys(decoding: try #require(call.messages.first))
-            leased[lease] = Set(response.keys)
-        }
-    }
-}
-
-/// The keys in a response to LeaseTimeToLive.
-private struct DecodedLeaseKeys: WireDecodable {
-    var keys: [[UInt8]] = []
-
-    static var empty: Self { Self() }
-
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 5: keys.append(try reader.bytes(field).array)
-            default: try reader.skip(field)
-            }
+            let response = try ReceivedLeaseResponse(decoding: try #require(call.messages.first))
+            leased[lease] = Set(response.keys.map(\.array))
         }
     }
 }

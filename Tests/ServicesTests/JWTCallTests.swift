@@ -40,7 +40,8 @@ import Testing
         rig.begin(FakeCall(), .authStatus, [])
         rig.run()
         #expect(changing.status == .ok)
-        let token = try LoginResponse(decoding: try #require(login.messages.first)).index
+        let token = try ReceivedAuthenticateResponse(decoding: try #require(login.messages.first))
+            .token
         let put = rig.call(.put, PutRequest(key: "k").encoded(), token: token)
         #expect(put.status == EtcdError.authRevisionOld.status)
     }

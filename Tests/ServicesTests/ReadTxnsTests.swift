@@ -34,7 +34,7 @@ import Testing
         rig.settle()
         #expect(list.status == .ok)
         let response = try ReceivedTxnResponse(decoding: try #require(list.messages.first))
-        #expect(response.operations.first?.kvs.map(\.value) == ["v"])
+        #expect(response.responses.first?.kvs.map(\.value) == ["v"])
     }
 
     @Test("waiting requests are bounded in bytes, and canceled ones cause no read")

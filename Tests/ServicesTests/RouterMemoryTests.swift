@@ -5,7 +5,6 @@ import Testing
 
 @testable import Calls
 @testable import Etcd
-@testable import EtcdResponses
 @testable import Member
 @testable import MemberTestSupport
 @testable import Services
@@ -218,7 +217,7 @@ import Testing
         rig.settle()
         defer { rig.loop.forget() }
         guard limit > 0 else { return #expect(call.status?.code == .resourceExhausted) }
-        let response = try DecodedRangeResponse(decoding: try #require(call.messages.first))
+        let response = try ReceivedRangeResponse(decoding: try #require(call.messages.first))
         #expect(response.kvs.map(\.key) == ["k69", "k68", "k67"].map { Bytes($0) })
         #expect(response.more && response.count == 60)
     }

@@ -15,26 +15,6 @@ import Testing
 @testable import Services
 
 @Suite struct SnapshotFileTests {
-    /// SnapshotResponse.
-    private struct Chunk: WireDecodable {
-        var remaining: UInt64 = 0
-        var blob = Bytes()
-        var version = ""
-
-        static var empty: Self { Self() }
-
-        mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-            while let field = try reader.nextField() {
-                switch field.number {
-                case 2: remaining = try reader.uint64(field)
-                case 3: blob = try reader.bytes(field)
-                case 4: version = try reader.string(field)
-                default: try reader.skip(field)
-                }
-            }
-        }
-    }
-
     /// What is in the history, a line a change.
     private func history(_ rig: ReplicaRig) throws -> [String] {
         try rig.read { (reader, _) throws(StorageError) in
@@ -124,19 +104,19 @@ import Testing
             rig.step()
         }
         #expect(call.status == .ok)
-        let chunks = try call.messages.map { try Chunk(decoding: $0) }
+        let chunks = try call.messages.map { try SnapshotPart(decoding: $0) }
         let file = chunks.dropLast().flatMap(\.blob.array)
         var left = UInt64(file.count)
         for chunk in chunks.dropLast() {
             left -= UInt64(chunk.blob.count)
-            #expect(chunk.remaining == left)
+            #expect(chunk.remainingBytes == left)
             #expect(chunk.blob.count == 32 << 10 || left == 0)
         }
         #expect(chunks.allSatisfy { $0.version == Product.storageVersion })
         let digest = SHA256()
         digest.update(file)
         #expect(chunks.last?.blob.array == digest.finish())
-        #expect(chunks.last?.remaining == 0)
+        #expect(chunks.last?.remainingBytes == 0)
         return file
     }
 

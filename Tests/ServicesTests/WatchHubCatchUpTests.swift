@@ -6,7 +6,6 @@
 import Testing
 import TestSupport
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -55,7 +54,7 @@ import TestSupport
         for (stream, start, digit, previous) in asked {
             let events = try stream.responses().flatMap(\.events)
             let revisions = (start...Self.last).filter { digit == nil || $0 % 10 == digit }
-            #expect(events.compactMap { $0.kv?.modRevision } == revisions, "from \(start)")
+            #expect(events.map { $0.kv.modRevision } == revisions, "from \(start)")
             // Each key is changed by every tenth revision, the first time by one of the first ten.
             let before: [Int64?] = revisions.map { previous && $0 > 11 ? $0 - 10 : nil }
             #expect(events.map { $0.prevKV?.modRevision } == before, "from \(start)")
@@ -76,7 +75,7 @@ import TestSupport
         for id in 0..<Int64(count) {
             let events = responses.filter { $0.watchID == id }.flatMap(\.events)
             let revisions = (2...Self.last).filter { $0 % 10 == id % 10 }
-            #expect(events.compactMap { $0.kv?.modRevision } == revisions, "watch \(id)")
+            #expect(events.map { $0.kv.modRevision } == revisions, "watch \(id)")
         }
         #expect(world.hub.changesRead == Int(Self.last - 1))
     }
@@ -259,7 +258,7 @@ import TestSupport
         #expect(try stream.revisions() == sent)
         let responses = try stream.responses()
         let first = responses.first { !$0.events.isEmpty }
-        #expect(first?.header?.value.revision == 3)
+        #expect(first?.sentHeader?.revision == 3)
         let reason = sent.contains(4) ? "" : EtcdError.responseTooLarge.rawValue
         #expect(responses.last?.cancelReason == reason)
     }
@@ -373,7 +372,7 @@ import TestSupport
         for id in 0..<60 as Range<Int64> {
             let events = responses.filter { $0.watchID == id }.flatMap(\.events)
             let revisions: [Int64] = id == waiting[0].id ? [] : [2, 3]
-            #expect(events.compactMap { $0.kv?.modRevision } == revisions, "watch \(id)")
+            #expect(events.map { $0.kv.modRevision } == revisions, "watch \(id)")
         }
     }
 

@@ -7,7 +7,6 @@ import Storage
 import Testing
 import TestSupport
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -30,8 +29,8 @@ import TestSupport
         _ = world.rig.ask(.txn(txn))
         world.settle()
         let all = try stream.responses().filter { $0.watchID == 0 && !$0.created }
-        #expect(all.map { $0.events.compactMap(\.kv?.key) } == [["d"], ["c", "b", "d"]])
-        #expect(all.last?.header?.value.revision == 3)
+        #expect(all.map { $0.events.map(\.kv.key) } == [["d"], ["c", "b", "d"]])
+        #expect(all.last?.sentHeader?.revision == 3)
         let deletes = try stream.responses().filter { $0.watchID == 1 && !$0.created }
         #expect(deletes.map { $0.events.map(\.type) } == [[1]])
         #expect(deletes.first?.events.first?.kv == WireKeyValue(key: "d", modRevision: 3))
@@ -52,8 +51,8 @@ import TestSupport
         world.settle()
         #expect(world.rig.output.eventRevisions == [4], "one batch")
         let responses = try stream.responses().dropFirst()
-        #expect(responses.map { $0.events.compactMap(\.kv?.key) } == [["a"], ["b", "c"], ["a"]])
-        #expect(responses.map { $0.header?.value.revision } == [2, 3, 4])
+        #expect(responses.map { $0.events.map(\.kv.key) } == [["a"], ["b", "c"], ["a"]])
+        #expect(responses.map { $0.sentHeader?.revision } == [2, 3, 4])
     }
 
     // Some clients resume after the header's revision when their stream breaks.
@@ -72,7 +71,7 @@ import TestSupport
         world.settle()
         #expect(try stream.revisions() == [2, 5])
         let responses = try stream.responses().dropFirst()
-        #expect(responses.map { $0.header?.value.revision } == [4, 5])
+        #expect(responses.map { $0.sentHeader?.revision } == [4, 5])
     }
 
     @Test("events: catch-up reports no revision that has not been delivered to the loop")
@@ -90,7 +89,7 @@ import TestSupport
         world.settle()
         #expect(try stream.revisions() == [2, 3])
         let responses = try stream.responses().dropFirst()
-        #expect(responses.map { $0.header?.value.revision } == [2, 3])
+        #expect(responses.map { $0.sentHeader?.revision } == [2, 3])
     }
 
     @Test(
@@ -118,7 +117,7 @@ import TestSupport
         let parts = try split.responses().dropFirst()
         #expect(parts.map(\.events.count) == [2, 2, 2, 1])
         #expect(parts.map(\.fragment) == [true, true, true, false])
-        #expect(parts.flatMap(\.events).compactMap(\.kv?.key) == keys.map { Bytes($0) })
+        #expect(parts.flatMap(\.events).map(\.kv.key) == keys.map { Bytes($0) })
         #expect(try whole.responses().dropFirst().map(\.events.count) == [7])
         #expect(try whole.responses().dropFirst().map(\.fragment) == [false])
     }
@@ -149,7 +148,7 @@ import TestSupport
         world.settle()
         let events = try stream.responses().flatMap(\.events)
         let seen = events.map { event in
-            "\(event.type) \(event.kv?.modRevision ?? 0) \(event.prevKV?.text ?? "-")"
+            "\(event.type) \(event.kv.modRevision) \(event.prevKV?.text ?? "-")"
         }
         #expect(
             seen == [

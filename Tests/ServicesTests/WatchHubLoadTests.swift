@@ -5,7 +5,6 @@
 
 import Testing
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -85,7 +84,7 @@ extension WatchWorld {
         world.loop.heldSteps = nil
         steps.forEach { $0() }
         world.settle()
-        let revisions = try stream.responses().flatMap(\.events).compactMap { $0.kv?.modRevision }
+        let revisions = try stream.responses().flatMap(\.events).map { $0.kv.modRevision }
         #expect(revisions.count { $0 == 2 } == 300)
         #expect(revisions.count { $0 == 3 } == 300)
     }
@@ -111,7 +110,7 @@ extension WatchWorld {
         world.settle()
         for stream in streams {
             let events = try stream.responses().flatMap(\.events)
-            #expect(events.compactMap { $0.kv?.modRevision } == Array(202...401))
+            #expect(events.map { $0.kv.modRevision } == Array(202...401))
             #expect(events.compactMap { $0.prevKV?.modRevision } == Array(2...201))
         }
     }
@@ -274,7 +273,7 @@ extension WatchWorld {
         for id in 0..<20 as Range<Int64> {
             let events = responses.filter { $0.watchID == id }.flatMap(\.events)
             let revisions = Array(repeating: deleted, count: 1_000)
-            #expect(events.compactMap { $0.kv?.modRevision } == revisions, "watch \(id)")
+            #expect(events.map { $0.kv.modRevision } == revisions, "watch \(id)")
         }
         #expect(
             stream.watchers.allSatisfy { $0.pending.capacity <= WatchLimits.retainedMatchesMax })

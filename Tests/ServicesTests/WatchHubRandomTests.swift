@@ -6,7 +6,6 @@ import Storage
 import Testing
 import TestSupport
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import EtcdTestSupport
 @testable import Member
@@ -160,7 +159,7 @@ import TestSupport
     private static func events(_ asked: Asked, _ streams: [WatchStream]) throws -> [String] {
         try streams[asked.stream].responses().filter { $0.watchID == asked.id }.flatMap(\.events)
             .map {
-                let kv = $0.kv ?? WireKeyValue()
+                let kv = $0.kv
                 let key = String(decoding: kv.key.array, as: UTF8.self)
                 return "\($0.type) \(key) \(kv.text) \($0.prevKV?.text ?? "-")"
             }
@@ -186,8 +185,8 @@ import TestSupport
         var isFragment: [Int64: Bool] = [:]
         for response in try stream.responses() {
             let id = response.watchID
-            let revision = response.header?.value.revision ?? 0
-            guard let first = response.events.first?.kv?.modRevision else {
+            let revision = response.sentHeader?.revision ?? 0
+            guard let first = response.events.first?.kv.modRevision else {
                 if response.created {
                     // What was promised before holds for the watches there were.
                     promised[id] = 0
@@ -203,7 +202,7 @@ import TestSupport
             } else {
                 #expect(first > last[id] ?? 0, what)
             }
-            last[id] = response.events.last?.kv?.modRevision
+            last[id] = response.events.last?.kv.modRevision
             isFragment[id] = response.fragment
             #expect(revision >= last[id] ?? 0, what)
         }

@@ -7,7 +7,6 @@ import Testing
 import TestSupport
 
 @testable import Calls
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -104,15 +103,15 @@ final class WatchWorld {
 
 extension WatchStream {
     /// Everything that was sent on the stream.
-    func responses() throws -> [DecodedWatchResponse] {
+    func responses() throws -> [ReceivedWatchResponse] {
         guard let call = call as? FakeCall else { return [] }
-        return try call.messages.map { try DecodedWatchResponse(decoding: $0) }
+        return try call.messages.map { try ReceivedWatchResponse(decoding: $0) }
     }
 
     /// The revisions of all events sent to a watch.
     func revisions(_ id: Int64 = 0) throws -> [Int64] {
-        try responses().filter { $0.watchID == id }.flatMap(\.events).compactMap {
-            $0.kv?.modRevision
+        try responses().filter { $0.watchID == id }.flatMap(\.events).map {
+            $0.kv.modRevision
         }
     }
 
@@ -131,7 +130,7 @@ extension WatchStream {
         let stream = world.stream()
         try world.create(stream)
         #expect(try stream.responses().map(\.created) == [true])
-        #expect(try stream.responses()[0].header?.value.revision == 2)
+        #expect(try stream.responses()[0].sentHeader?.revision == 2)
         world.settle()
         world.put("k", "1")
         world.put("other", "1")
@@ -227,7 +226,7 @@ extension WatchStream {
         #expect(end.canceled && end.watchID == 0)
         #expect(end.compactRevision == 5)
         #expect(end.cancelReason.isEmpty)
-        #expect(end.header?.value.revision == 0)
+        #expect(end.sentHeader?.revision == 0)
         // The other one lives on
         world.put("other", "1")
         world.settle()
@@ -267,7 +266,7 @@ extension WatchStream {
         world.settle()
         #expect(try stream.revisions() == [6, 7])
         try world.hub.progress(on: stream)
-        #expect(try stream.responses().last?.header?.value.revision == 7)
+        #expect(try stream.responses().last?.sentHeader?.revision == 7)
     }
 
     // MARK: progress
@@ -289,7 +288,7 @@ extension WatchStream {
         world.settle()
         #expect(try stream.responses().map(\.watchID) == [0, 0, -1])
         #expect(try stream.revisions() == [2])
-        #expect(try stream.responses().last?.header?.value.revision == 2)
+        #expect(try stream.responses().last?.sentHeader?.revision == 2)
         // And comes at once where there is nothing new
         try world.hub.progress(on: stream)
         #expect(try stream.responses().map(\.watchID) == [0, 0, -1, -1])
@@ -313,7 +312,7 @@ extension WatchStream {
         #expect(try stream.responses().map(\.watchID) == [0, -1, 1])
         world.settle()
         #expect(try stream.responses().map(\.watchID) == [0, -1, 1, 0, -1])
-        #expect(try stream.responses().last?.header?.value.revision == 2)
+        #expect(try stream.responses().last?.sentHeader?.revision == 2)
     }
 
     @Test("progress: canceling a watch releases delayed notifications; a closed stream gets none")
@@ -368,7 +367,7 @@ extension WatchStream {
         world.loop.pass(milliseconds: 1000)
         let notice = try #require(try stream.responses().last)
         #expect(notice.watchID == 0 && notice.events.isEmpty)
-        #expect(notice.header?.value.revision == 2)
+        #expect(notice.sentHeader?.revision == 2)
         world.put("k", "1")
         world.settle()
         let count = try stream.responses().count

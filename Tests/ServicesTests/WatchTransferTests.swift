@@ -5,7 +5,6 @@ import Testing
 
 @testable import Calls
 @testable import Etcd
-@testable import EtcdResponses
 @testable import Member
 @testable import MemberTestSupport
 @testable import Services
@@ -56,7 +55,7 @@ import Testing
         world.settle()
 
         #expect(try stream.revisions() == Array(repeating: 22, count: 20) + [23])
-        let parts = try stream.responses().filter { $0.events.first?.kv?.modRevision == 22 }
+        let parts = try stream.responses().filter { $0.events.first?.kv.modRevision == 22 }
         #expect(parts.map(\.fragment) == Array(repeating: true, count: fragment ? 9 : 0) + [false])
         #expect(parts.flatMap(\.events).allSatisfy { $0.prevKV?.value.count == 3_000 })
     }

@@ -8,17 +8,6 @@ internal import Offline
 final class LeaseCheck {
     private static let cacheEntriesMax = 100_000
 
-    /// The TTL field of a LeaseTimeToLiveResponse.
-    private struct DecodedTimeToLiveResponse: FieldMessage {
-        var seconds: Int64 = 0
-
-        static var empty: Self { Self() }
-
-        mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-            try fields.field(3, &seconds)
-        }
-    }
-
     private let client: ClusterClient
     private var cache: [Int64: Bool] = [:]
 
@@ -29,9 +18,9 @@ final class LeaseCheck {
         guard lease != 0 else { return true }
         if let exists = cache[lease] { return exists }
         if cache.count >= Self.cacheEntriesMax { cache = [:] }
-        let remaining: DecodedTimeToLiveResponse = try client.call(
+        let response: ReceivedLeaseResponse = try client.call(
             .leaseTimeToLive, LeaseTimeToLiveRequest.with { $0.id = lease })
-        cache[lease] = remaining.seconds >= 0
-        return remaining.seconds >= 0
+        cache[lease] = response.ttl >= 0
+        return response.ttl >= 0
     }
 }

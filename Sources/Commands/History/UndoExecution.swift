@@ -158,7 +158,7 @@ final class UndoExecution {
 
     /// Whether the key of a failed transaction is already as the step would leave it.
     private func hasResult(_ step: UndoStep, _ response: ReceivedTxnResponse) -> Bool {
-        guard let operation = response.operations.first else { return false }
+        guard let operation = response.responses.first else { return false }
         guard let found = operation.kvs.first else { return step.isDeletion }
         return !step.isDeletion && found.value == step.value
             && (found.lease == step.lease || found.lease == 0 && plan.header.detachesLeases)

@@ -13,7 +13,7 @@ struct ClusterUsage {
     private struct Reading: Sendable {
         let url: EndpointURL
         var failure: String?
-        var status = DecodedStatusResponse.empty
+        var status = StatusResponse.empty
         var members: [WireMember] = []
         var clients: [[QueryValue]] = []
         var token: String?
@@ -32,7 +32,7 @@ struct ClusterUsage {
     /// The IDs of the members whose clients are included.
     private(set) var responded: [UInt64] = []
     /// The status of the member with the newest revision.
-    private(set) var status = DecodedStatusResponse.empty
+    private(set) var status = StatusResponse.empty
     /// Rows with `prefixColumns` and `clientColumns`.
     private(set) var prefixes: [[QueryValue]] = []
     private(set) var clients: [[QueryValue]] = []

@@ -215,7 +215,7 @@ final class ShellSession {
     }
 
     private func leaderID() throws(CommandError) -> UInt64 {
-        (try connection.call(.status, StatusRequest.empty) as DecodedStatusResponse).leader
+        (try connection.call(.status, StatusRequest.empty) as StatusResponse).leader
     }
 
     private func showLeader() throws(CommandError) {

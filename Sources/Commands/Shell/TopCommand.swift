@@ -60,7 +60,7 @@ enum TopCommand {
         let leader = usage.members.first { $0.id == usage.status.leader }?.name
         let header = [
             "martlet top, \(now): revision \(usage.status.header.revision), "
-                + "database \(Units.size(usage.status.bytesInUse)), \(leader.map { "leader \($0)" } ?? "no leader")",
+                + "database \(Units.size(usage.status.dbSizeInUse)), \(leader.map { "leader \($0)" } ?? "no leader")",
             "Clients of \(usage.responded.count) of \(Units.count(max(1, usage.members.count), "member"))"
                 + (missing.isEmpty ? "" : "; no response from \(missing.joined(separator: ", "))"),
         ]

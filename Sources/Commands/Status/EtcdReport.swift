@@ -8,33 +8,6 @@ internal import Machine
 internal import Server
 internal import Transport
 
-/// The fields of a StatusResponse that the commands use.
-struct DecodedStatusResponse: FieldMessage {
-    var header = ResponseHeader.empty
-    var version = ""
-    var databaseBytes: Int64 = 0
-    var leader: UInt64 = 0
-    var committed: UInt64 = 0
-    var term: UInt64 = 0
-    var applied: UInt64 = 0
-    var errors: [String] = []
-    var bytesInUse: Int64 = 0
-
-    static var empty: Self { Self() }
-
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(1, &header)
-        try fields.field(2, &version)
-        try fields.field(3, &databaseBytes)
-        try fields.field(4, &leader)
-        try fields.field(5, &committed)
-        try fields.field(6, &term)
-        try fields.field(7, &applied)
-        try fields.field(8, &errors)
-        try fields.field(9, &bytesInUse)
-    }
-}
-
 struct EtcdReport {
     /// With no history to compare against, a member counts as lagging if it is more than this many entries behind.
     private static let lagMax: UInt64 = 5000
@@ -43,18 +16,18 @@ struct EtcdReport {
 
     private(set) var report: MemberReport
 
-    init(_ status: DecodedStatusResponse) {
+    init(_ status: StatusResponse) {
         report = MemberReport(id: status.header.memberID, clusterID: status.header.clusterID)
         report.set(.partial)
         report.release = "etcd \(status.version)"
         report.time = WallClock.nanosecondsSince1970 / 1_000_000
         (report.term, report.leader, report.revision) = (
-            status.term, status.leader, status.header.revision
+            status.raftTerm, status.leader, status.header.revision
         )
-        (report.lastTerm, report.lastIndex) = (status.term, status.committed)
-        (report.committed, report.applied) = (status.committed, status.applied)
-        report.earlierCommitted = status.committed - min(status.committed, Self.lagMax)
-        (report.databaseBytes, report.bytesInUse) = (status.databaseBytes, status.bytesInUse)
+        (report.lastTerm, report.lastIndex) = (status.raftTerm, status.raftIndex)
+        (report.committed, report.applied) = (status.raftIndex, status.raftAppliedIndex)
+        report.earlierCommitted = status.raftIndex - min(status.raftIndex, Self.lagMax)
+        (report.databaseBytes, report.bytesInUse) = (status.dbSize, status.dbSizeInUse)
         report.alarms = ["NOSPACE", "CORRUPT"].filter { name in
             // etcd lists an alarm in protobuf's text format, such as `memberID:1 alarm:NOSPACE`.
             status.errors.contains { $0.split { $0 == ":" || $0.isWhitespace }.last == name[...] }

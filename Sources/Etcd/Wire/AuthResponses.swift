@@ -29,18 +29,3 @@ extension ProtoWriter {
         for permission in permissions { message(2, permission) }
     }
 }
-
-/// The response to a `LoginRequest`: an AuthenticateResponse whose token lacks the secret part.
-package struct LoginResponse: FieldMessage, Hashable {
-    package var header = ResponseHeader.empty
-    /// The public part of the token, which is the log index of the login.
-    package var index = ""
-
-    package static var empty: Self { Self() }
-
-    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
-    {
-        try fields.field(1, &header)
-        try fields.field(2, &index)
-    }
-}

@@ -13,10 +13,12 @@ package struct StatusResponse: Hashable, Sendable {
     package var raftIndex: UInt64 = 0
     package var raftTerm: UInt64 = 0
     package var raftAppliedIndex: UInt64 = 0
+    /// Includes a line for each alarm, in protobuf's text format: "memberID:1 alarm:CORRUPT".
     package var errors: [String] = []
     package var dbSizeInUse: Int64 = 0
     package var isLearner = false
     package var storageVersion = ""
+    /// 0 before etcd 3.6.
     package var dbSizeQuota: Int64 = 0
     package var downgradeInfo: DowngradeInfo?
 

@@ -447,15 +447,7 @@ extension ForwardedResponse {
     /// Whether this keepalive response has a positive TTL.
     fileprivate var renewsLease: Bool {
         guard case .message(let bytes) = content else { return false }
-        var reader = ProtoReader(bytes)
-        do throws(WireError) {
-            while let field = try reader.nextField() {
-                if field.number == 3 { return try reader.int64(field) > 0 }
-                try reader.skip(field)
-            }
-        } catch {
-            // A malformed response from a peer is treated as no renewal; holding it back is harmless.
-        }
-        return false
+        // A malformed response from a peer is treated as no renewal; holding it back is harmless.
+        return ReceivedLeaseResponse(valid: bytes)?.ttl ?? 0 > 0
     }
 }

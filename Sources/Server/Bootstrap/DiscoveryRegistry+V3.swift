@@ -132,7 +132,7 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         }
         let response = try call(client, .authenticate, login.encoded(), token: "")
         do throws(WireError) {
-            return try LoginToken(decoding: response).token
+            return try ReceivedAuthenticateResponse(decoding: response).token
         } catch {
             throw .protocolError(reason: "cannot decode the authentication response: \(error)")
         }

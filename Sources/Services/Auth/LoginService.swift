@@ -178,8 +178,9 @@ final class LoginService {
     func loggedIn(_ call: any ServiceCall, secret: String, _ message: [UInt8]) {
         guard call.isOpen else { return }
         do throws(WireError) {
-            let login = try LoginResponse(decoding: message)
-            respond(call, token: "\(secret).\(login.index)", header: login.header)
+            // The leader's token is only the public part, which is the log index of the login.
+            let login = try ReceivedAuthenticateResponse(decoding: message)
+            respond(call, token: "\(secret).\(login.token)", header: login.header)
         } catch {
             call.finish(error.unaryStatus)
         }

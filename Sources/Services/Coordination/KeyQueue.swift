@@ -67,7 +67,7 @@ package final class KeyQueue {
         guard lease == 0 else { return enter() }
         let request = LeaseGrantRequest.with { $0.ttl = KeyQueue.leaseSeconds }
         router.callInternally(.leaseGrant, request, for: call) {
-            [self] (result: Result<ReceivedLeaseGrantResponse, RPCStatus>) in
+            [self] (result: Result<ReceivedLeaseResponse, RPCStatus>) in
             guard !isFinished else { return }
             switch result {
             case .success(let granted):
@@ -117,7 +117,7 @@ package final class KeyQueue {
         enqueueHeader = response.header
         user = router.userName(of: call)
         createRevision = response.header.revision
-        if !response.succeeded, let existing = response.operations.first?.kvs.first {
+        if !response.succeeded, let existing = response.responses.first?.kvs.first {
             createRevision = existing.createRevision
         }
         // The client canceled while the transaction ran. If the client supplied the lease, keep the key: a retry with
@@ -126,7 +126,7 @@ package final class KeyQueue {
             if hasServerLease { leave() }
             return
         }
-        guard let first = response.operations.dropFirst().first?.kvs.first,
+        guard let first = response.responses.dropFirst().first?.kvs.first,
             first.createRevision < createRevision
         else { return finish(response.header) }
         waitForOlder()
@@ -159,10 +159,10 @@ package final class KeyQueue {
         watch = router.observe(request, for: call) { [self] result in
             guard !isFinished else { return }
             switch result {
-            case .success(let response) where response.isCanceled && response.compactRevision == 0:
+            case .success(let response) where response.canceled && response.compactRevision == 0:
                 fail(RPCStatus(.unknown, response.cancelReason))
             case .success(let response):
-                guard response.isCanceled || response.events.contains(where: \.isDelete) else {
+                guard response.canceled || response.events.contains(where: \.isDelete) else {
                     return
                 }
                 stopWatching()

@@ -77,7 +77,7 @@ package final class LeaderObservation {
         watch = router.observe(request, for: call) { [self] result in
             guard !isFinished else { return }
             switch result {
-            case .success(let response) where response.isCanceled:
+            case .success(let response) where response.canceled:
                 stopWatching()
                 guard response.compactRevision != 0 else {
                     return fail(RPCStatus(.unknown, response.cancelReason))

@@ -81,7 +81,7 @@ package final class V2Logins {
     }
 
     private func completeLogin(
-        _ result: Result<DecodedAuthenticateResponse, RPCStatus>, _ digest: [UInt8],
+        _ result: Result<ReceivedAuthenticateResponse, RPCStatus>, _ digest: [UInt8],
         asOf revision: UInt64, _ anonymous: V2Client, name: String
     ) -> Result<V2Client, V2Refusal> {
         switch result {
@@ -181,15 +181,5 @@ extension AuthenticateRequest {
             $0.name = String(decoding: bytes[..<colon], as: UTF8.self)
             $0.password = String(decoding: bytes[(colon + 1)...], as: UTF8.self)
         }
-    }
-}
-
-private struct DecodedAuthenticateResponse: FieldMessage {
-    var token = ""
-
-    static var empty: Self { Self() }
-
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(2, &token)
     }
 }

@@ -21,7 +21,8 @@ extension StandbyStore {
         #endif
         // A restore restarts the Raft log, and a stopped standby may have found a difference anywhere.
         var isInDoubt = header.raftTerm < record.sourceTerm || record.phase == .stopped
-        if record.relays, try (source.call(.status) as SourceStatus).raftIndex < record.sourceIndex
+        if record.relays,
+            try (source.call(.status) as StatusResponse).raftIndex < record.sourceIndex
         {
             isInDoubt = true
         }

@@ -22,7 +22,7 @@ extension FollowSession {
             return task.refused(
                 "the source is itself a standby: promote that one, and then switch from it")
         }
-        let status: SourceStatus = try source.call(.status)
+        let status: StatusResponse = try source.call(.status)
         guard !status.alarms.contains(where: { $0.alarm == .corrupt }) else {
             return task.refused(
                 "the source has a CORRUPT alarm, so the standby may have copied a corrupt member")
@@ -123,7 +123,7 @@ extension FollowSession {
 
     /// Returns all leases, and the source's header afterward.
     private func copyLeasesAndUsers() throws(StandbyFailure) -> (
-        leases: [SourceLease], header: ResponseHeader
+        leases: [ReceivedLeaseResponse], header: ResponseHeader
     ) {
         // A member lists leases and sends snapshots from its own state, which this brings up to date.
         _ = try catchUp()
@@ -132,7 +132,7 @@ extension FollowSession {
     }
 
     /// Adds a refusal to the task if a lease may still be renewed.
-    private func awaitingRenewals(_ task: StandbyTask, among all: [SourceLease])
+    private func awaitingRenewals(_ task: StandbyTask, among all: [ReceivedLeaseResponse])
         throws(StandbyFailure)
         -> StandbyTask
     {
@@ -142,7 +142,7 @@ extension FollowSession {
         else { return task }
         var task = task
         task.refusal =
-            "lease \(UInt64(bitPattern: lease.id).idText) has \(lease.remaining) of \(lease.granted) s left on the "
+            "lease \(UInt64(bitPattern: lease.id).idText) has \(lease.ttl) of \(lease.granted) s left on the "
             + "source, so its holder may still be renewing it there"
         task.retrySeconds = seconds
         return task

@@ -7,7 +7,7 @@ internal import Member
 
 extension FollowSession {
     /// The limits of this cluster that are below what the source has accepted.
-    func limitWarnings(_ status: SourceStatus) throws(StandbyFailure) -> [String] {
+    func limitWarnings(_ status: StatusResponse) throws(StandbyFailure) -> [String] {
         let (record, options) = (store.record, store.options)
         var warnings: [String] = []
         if record.writeBytesMax > options.requestBytesMax {
@@ -40,9 +40,11 @@ extension FollowSession {
     }
 
     /// The leases that would expire while a promotion waits for `seconds`, once their holders are cut off.
-    func expiryWarning(_ all: [SourceLease], seconds: Int64) throws(StandbyFailure) -> String? {
+    func expiryWarning(_ all: [ReceivedLeaseResponse], seconds: Int64) throws(StandbyFailure)
+        -> String?
+    {
         // etcd's client renews a lease when a third of its TTL has passed.
-        let short = all.filter { min($0.remaining, $0.granted * 2 / 3) <= seconds }
+        let short = all.filter { min($0.ttl, $0.granted * 2 / 3) <= seconds }
         let held = try leases.withClientKeys(short)
         guard let first = held.min(by: { ($0.granted, $0.id) < ($1.granted, $1.id) }) else {
             return nil

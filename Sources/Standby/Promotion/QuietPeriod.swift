@@ -40,7 +40,7 @@ struct QuietPeriod {
         }
         if UInt64(pause) * 1000 >= limit { uncoveredPause = pause }
         let entries = try Self.apiServerLeases(in: session)
-        let remaining = min(1000 * UInt64(clamping: entries.map(\.remaining).max() ?? 0), limit)
+        let remaining = min(1000 * UInt64(clamping: entries.map(\.ttl).max() ?? 0), limit)
         end = max(
             session.lastChange.advanced(milliseconds: milliseconds),
             now.advanced(milliseconds: max(remaining, Self.millisecondsMin)))
@@ -70,7 +70,7 @@ struct QuietPeriod {
     }
 
     private static func apiServerLeases(in session: FollowSession) throws(StandbyFailure)
-        -> [SourceLease]
+        -> [ReceivedLeaseResponse]
     {
         let bounds = KeyBounds(
             key: Bytes("\(apiServerPrefix)/"), rangeEnd: Bytes("\(apiServerPrefix)0"))

@@ -82,7 +82,7 @@ extension SourceClient {
                         ?? 0)
             }
             guard ids.count == 1, !ids.contains(0) else { return false }
-            return try leases(Array(ids)).allSatisfy { $0.remaining <= 0 }
+            return try leases(Array(ids)).allSatisfy { $0.ttl <= 0 }
         } catch .refused(let status) where status.isAny(of: .compacted) {
             return true
         }

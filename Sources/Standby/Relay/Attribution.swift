@@ -67,9 +67,9 @@ final class Attribution {
     }
 
     /// Whether the last renewal or grant of a lease, whose TTL was read at `time`, came through the standby.
-    func hasRelayedRenewal(of lease: SourceLease, readAt time: Tick) -> Bool {
+    func hasRelayedRenewal(of lease: ReceivedLeaseResponse, readAt time: Tick) -> Bool {
         // One second makes up for the rounding of `remaining`, and another for the time that the reading took.
-        let age = UInt64(clamping: lease.granted - max(0, lease.remaining) + 2)
+        let age = UInt64(clamping: lease.granted - max(0, lease.ttl) + 2)
         return renewals[lease.id].map { time.since($0) <= 1000 * age } ?? false
     }
 
@@ -143,7 +143,7 @@ final class Attribution {
     {
         var expiries: [(revision: Int64, lease: Int64)] = []
         func firstAlive() throws(StandbyFailure) -> Int64? {
-            let alive = try source.leases(expiries.map(\.lease)).filter { $0.remaining > 0 }
+            let alive = try source.leases(expiries.map(\.lease)).filter { $0.ttl > 0 }
             return exchange(&expiries, with: []).first { alive.map(\.id).contains($0.lease) }?
                 .revision
         }

@@ -75,7 +75,7 @@ extension FollowSession {
         return .finishTask(task)
     }
 
-    private func directRenewal(of lease: SourceLease) throws(StandbyFailure) -> String {
+    private func directRenewal(of lease: ReceivedLeaseResponse) throws(StandbyFailure) -> String {
         var key = "no key"
         try store.read { (keys, _) throws(StorageError) in
             try keys.forEachKey(ofLease: lease.id, limit: 1) { first, _ in
@@ -84,7 +84,7 @@ extension FollowSession {
         }
         return
             "a client may still be renewing lease \(UInt64(bitPattern: lease.id).idText) (\(key)) directly on the "
-            + "source, where it has \(lease.remaining) of \(lease.granted) s left. Move that client; if there is none, "
+            + "source, where it has \(lease.ttl) of \(lease.granted) s left. Move that client; if there is none, "
             + "set --renewal-interval to the longest time between renewals"
     }
 

@@ -26,7 +26,7 @@ extension SourceClient {
     /// Grants a new witness, for which every member makes a new connection.
     func grantWitness() throws(StandbyFailure) {
         let former = store.record.witness
-        let lease: ReceivedLeaseGrantResponse = try call(
+        let lease: ReceivedLeaseResponse = try call(
             .leaseGrant, LeaseGrantRequest.with { $0.ttl = Self.witnessSeconds }.encoded())
         let revision = try header().revision
         try store.apply(.witness(.with { ($0.lease, $0.revision) = (lease.id, revision) }))
@@ -65,8 +65,8 @@ extension SourceClient {
             } catch {
                 guard error.isTransient else { throw error }
                 // Clients will use that endpoint too. grpc-proxy lists only itself, without a header.
-                let list: SourceMembers = try call(.memberList)
-                guard list.members.count == 1, list.header.clusterID != 0 else { continue }
+                let list: BootstrapResponse = try call(.memberList)
+                guard list.members.count == 1, list.clusterID != 0 else { continue }
                 return
                     "\(endpoint) is a cluster of one member, and \(other) does not respond: restore etcd with one "
                     + "--initial-cluster for all members, or correct --martlet-standby-of"

@@ -58,7 +58,7 @@ final class SourceLink {
     private(set) var heartbeat: (sent: Tick, revision: Int64)?
     /// The duration of the slowest recent heartbeat, which shrinks with each faster one.
     private(set) var slowestMilliseconds: UInt64 = 0
-    private(set) var status: SourceStatus?
+    private(set) var status: StatusResponse?
     private let connection: any SourceConnection
     private let loginRequest: [UInt8]?
     private var needsLogin: Bool
@@ -145,7 +145,7 @@ final class SourceLink {
             }
             guard number == Self.statusNumber else { continue }
             nextStatus = now.advanced(milliseconds: Self.statusMilliseconds)
-            if case .message = outcome { status = try outcome.decoded() as SourceStatus }
+            if case .message = outcome { status = try outcome.decoded() as StatusResponse }
         }
         // Only a login shows that the source has disabled authentication, because it then ignores tokens.
         if !expected.hasUsers, !token.isEmpty, now.since(lastLogin) >= Self.loginMilliseconds {
@@ -192,7 +192,10 @@ final class SourceLink {
         switch (call, outcome) {
         case (.login, .failure(let status)) where status.isAny(of: .authNotEnabled):
             (token, needsLogin) = ("", false)
-        case (.login, _): (token, needsLogin) = ((try outcome.decoded() as LoginToken).token, false)
+        case (.login, _):
+            (token, needsLogin) = (
+                (try outcome.decoded() as ReceivedAuthenticateResponse).token, false
+            )
         case (.heartbeat, .failure(let status)) where state == .proven:
             _ = renew(token, after: status)
         case (.heartbeat(let term, let revision), _):
@@ -217,7 +220,7 @@ final class SourceLink {
         throws(StandbyFailure) -> Bool
     {
         guard case .newestChange(let page) = proof else {
-            return (try outcome.decoded() as SourceLease).granted > 0
+            return (try outcome.decoded() as ReceivedLeaseResponse).granted > 0
         }
         _ = try outcome.get()
         return page.matches(outcome)

@@ -123,7 +123,7 @@ package final class SourceRelay {
         condition.contact = contact
         if record.relays {
             condition.sourceAlarms = links.current?.status?.alarms ?? former.sourceAlarms
-            condition.sourceBytes = links.current?.status?.databaseBytes ?? former.sourceBytes
+            condition.sourceBytes = links.current?.status?.dbSize ?? former.sourceBytes
         }
         status.relay.condition = condition
     }

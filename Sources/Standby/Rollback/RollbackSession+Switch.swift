@@ -63,7 +63,7 @@ extension RollbackSession {
                 missing.removeAll { $0.id == report.member }
             }
         }
-        return (try source.call(.status) as SourceStatus).alarms.first.map {
+        return (try source.call(.status) as StatusResponse).alarms.first.map {
             "etcd has a \($0.alarm.name) alarm"
         }
     }

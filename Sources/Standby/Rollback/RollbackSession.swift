@@ -128,7 +128,7 @@ final class RollbackSession: UrgentWork {
     }
 
     private func requireMembers() throws(StandbyFailure) {
-        let members = (try source.call(.memberList) as SourceMembers).members
+        let members = (try source.call(.memberList) as BootstrapResponse).members
         if let late = members.first(where: \.clientURLs.isEmpty) {
             throw .failed("the member at \(late.peerURLs.joined(separator: ",")) has not started")
         }
@@ -136,7 +136,7 @@ final class RollbackSession: UrgentWork {
 
     private func requireVersion() throws(StandbyFailure) {
         guard try source.authStatus() == nil else { return }
-        guard (try source.call(.status) as SourceStatus).release >= (3, 5, 0) else {
+        guard (try source.call(.status) as StatusResponse).release >= (3, 5, 0) else {
             throw .blocked("a rollback needs etcd 3.5 or later")
         }
         throw .failed("its members have not agreed on version 3.5 yet")

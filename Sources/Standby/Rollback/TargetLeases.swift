@@ -56,13 +56,13 @@ final class TargetLeases {
         for start in stride(from: 0, to: ids.count, by: SourceClient.callsPerPipeline) {
             let (step, sent) = (ids[start...].prefix(SourceClient.callsPerPipeline), now)
             for (id, lease) in zip(
-                step, try source.pipeline(method, step.map(request)) as [SourceLease])
+                step, try source.pipeline(method, step.map(request)) as [ReceivedLeaseResponse])
             {
-                let remaining = UInt64(clamping: min(lease.remaining, 3600)) * 1000
+                let remaining = UInt64(clamping: min(lease.ttl, 3600)) * 1000
                 let due = sent.advanced(milliseconds: remaining / 4)
                 known[id] =
                     remaining > 0
-                    ? (lease.remaining, due, sent.advanced(milliseconds: remaining)) : nil
+                    ? (lease.ttl, due, sent.advanced(milliseconds: remaining)) : nil
                 nextRenewal = min(nextRenewal, due)
             }
         }
@@ -114,6 +114,7 @@ final class TargetLeases {
 
     func keyCount(of id: Int64) throws(StandbyFailure) -> Int {
         let request = LeaseTimeToLiveRequest.with { ($0.id, $0.keys) = (id, true) }
-        return (try source.call(.leaseTimeToLive, request.encoded()) as SourceLease).keyCount
+        return (try source.call(.leaseTimeToLive, request.encoded()) as ReceivedLeaseResponse).keys
+            .count
     }
 }

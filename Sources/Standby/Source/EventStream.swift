@@ -81,11 +81,11 @@ final class EventStream {
         return revisions.take(bytes: bytes)
     }
 
-    private func add(_ response: SourceEvents) throws(StandbyFailure) {
+    private func add(_ response: ReceivedWatchResponse) throws(StandbyFailure) {
         responseCount += 1
         compactRevision = response.compactRevision
         guard response.cancelReason != EtcdError.responseTooLarge.rawValue else { throw .tooLarge }
-        guard !response.isCanceled, compactRevision == 0 else {
+        guard !response.canceled, compactRevision == 0 else {
             let reason = compactRevision > 0 ? EtcdError.compacted.rawValue : response.cancelReason
             throw .failed("the source has canceled the watch: \(reason)")
         }

@@ -51,7 +51,9 @@ final class SourceClient {
     private func logIn() throws(StandbyFailure) {
         guard let request = store.options.settings.loginRequest else { return }
         do throws(StandbyFailure) {
-            token = (try attempt(.authenticate, [request])[0].decoded() as LoginToken).token
+            token =
+                (try attempt(.authenticate, [request])[0].decoded() as ReceivedAuthenticateResponse)
+                .token
             store.cost.logins += 1
         } catch .refused(let status) {
             guard !status.isAny(of: .authNotEnabled) else { return token = "" }
@@ -194,7 +196,7 @@ final class SourceClient {
     func authStatus() throws(StandbyFailure) -> SourceAuthStatus? {
         do throws(StandbyFailure) {
             // The members of a cluster are at most one minor release apart.
-            let release = (try call(.status) as SourceStatus).release
+            let release = (try call(.status) as StatusResponse).release
             guard release >= (3, 5, 0) else { return nil }
             if release < (3, 6, 0) {
                 // This only reads, and succeeds only if the cluster's version, that of its oldest member, is 3.5.
@@ -216,8 +218,8 @@ final class SourceClient {
     }
 
     /// Returns those of the leases that still exist.
-    func leases(_ ids: [Int64]) throws(StandbyFailure) -> [SourceLease] {
-        let leases: [SourceLease] = try pipeline(
+    func leases(_ ids: [Int64]) throws(StandbyFailure) -> [ReceivedLeaseResponse] {
+        let leases: [ReceivedLeaseResponse] = try pipeline(
             .leaseTimeToLive, ids.map { id in LeaseTimeToLiveRequest.with { $0.id = id }.encoded() }
         )
         return leases.filter { (1...Executor.leaseTTLMax).contains($0.granted) }

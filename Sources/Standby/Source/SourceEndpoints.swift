@@ -63,9 +63,9 @@ struct SourceEndpoints {
 extension SourceClient {
     /// Stores the client URLs of the source's voters, if they have changed.
     func discoverMembers() throws(StandbyFailure) {
-        let list: SourceMembers = try call(.memberList)
+        let list: BootstrapResponse = try call(.memberList)
         // grpc-proxy lists itself, without a header.
-        guard list.header.clusterID == store.record.sourceClusterID else { return }
+        guard list.clusterID == store.record.sourceClusterID else { return }
         let urls = list.members.filter { !$0.isLearner }.flatMap(\.clientURLs)
             .compactMap(EndpointURL.init(valid:))
             // The login must go neither without TLS, nor to whatever listens on this host.

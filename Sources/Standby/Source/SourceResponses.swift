@@ -1,33 +1,8 @@
 // SourceResponses.swift: the responses of a source that only a standby decodes.
-// Belongs here: fields. Never here: calls (SourceClient.swift).
-// Source: etcd rpc.proto. Lists of events and leases have their own loops, because they exceed the limit of a request.
+// Belongs here: fields, and what a status implies. Never here: calls (SourceClient.swift).
+// Source: etcd rpc.proto. The list of leases has its own loop, because it exceeds the limit of a request.
 
 internal import Etcd
-
-struct SourceEvents: WireDecodable {
-    var header = ResponseHeader.empty
-    var isCanceled = false
-    var compactRevision: Int64 = 0
-    var cancelReason = ""
-    var events: [ReceivedWatchResponse.Event] = []
-
-    static var empty: Self { Self() }
-
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 1: try reader.message(field, into: &header)
-            case 4: isCanceled = try reader.bool(field)
-            case 5: compactRevision = try reader.int64(field)
-            case 6: cancelReason = try reader.string(field)
-            case 11:
-                events.append(.empty)
-                try reader.message(field, into: &events[events.count - 1])
-            default: try reader.skip(field)
-            }
-        }
-    }
-}
 
 struct SourceLeaseList: WireDecodable {
     var ids: [Int64] = []
@@ -45,42 +20,6 @@ struct SourceLeaseList: WireDecodable {
             try reader.message(field, into: &lease)
             ids.append(lease.id)
         }
-    }
-}
-
-/// The response to a query of a lease; that to a grant or a renewal has the whole TTL in `remaining`.
-struct SourceLease: WireDecodable {
-    var id: Int64 = 0
-    /// In seconds, rounded down.
-    var remaining: Int64 = 0
-    /// 0 if the lease does not exist.
-    var granted: Int64 = 0
-    var keyCount = 0
-
-    static var empty: Self { Self() }
-
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            if field.number == 5 { keyCount += 1 }
-            switch field.number {
-            case 2: id = try reader.int64(field)
-            case 3: remaining = try reader.int64(field)
-            case 4: granted = try reader.int64(field)
-            default: try reader.skip(field)
-            }
-        }
-    }
-}
-
-struct SourceMembers: FieldMessage {
-    var header = ResponseHeader.empty
-    var members: [WireMember] = []
-
-    static var empty: Self { Self() }
-
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(1, &header)
-        try fields.field(2, &members)
     }
 }
 
@@ -107,17 +46,7 @@ struct SourceNames: FieldMessage {
     }
 }
 
-struct SourceStatus: FieldMessage {
-    /// Includes a line for each alarm, in protobuf's text format: "memberID:1 alarm:CORRUPT".
-    private var errors: [String] = []
-    private var version = ""
-    var databaseBytes: Int64 = 0
-    var raftIndex: UInt64 = 0
-    /// 0 before etcd 3.6.
-    var quotaBytes: Int64 = 0
-
-    static var empty: Self { Self() }
-
+extension StatusResponse {
     /// The version of the member; zeros if it is unknown.
     var release: (Int, Int, Int) {
         let numbers = version.split { !$0.isNumber }.prefix(3).compactMap { Int($0) }
@@ -142,13 +71,5 @@ struct SourceStatus: FieldMessage {
                 AlarmMember(memberID: UInt64(value("memberID")) ?? 0, alarm: $0)
             }
         }
-    }
-
-    mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure) {
-        try fields.field(2, &version)
-        try fields.field(3, &databaseBytes)
-        try fields.field(5, &raftIndex)
-        try fields.field(8, &errors)
-        try fields.field(12, &quotaBytes)
     }
 }

@@ -7,7 +7,6 @@ import Storage
 import Testing
 import TestSupport
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport

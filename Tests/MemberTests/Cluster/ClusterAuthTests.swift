@@ -111,7 +111,7 @@ import Testing
             Issue.record("\(response as Any)")
             return
         }
-        let index = try LoginResponse(decoding: bytes).index
+        let index = try ReceivedAuthenticateResponse(decoding: bytes).token
         cluster.run(milliseconds: 200)
         for place in 0..<3 {
             let row = try cluster[place].read { (reader, _) throws(StorageError) in

@@ -10,7 +10,6 @@ import TestSupport
 import Transport
 
 @testable import Calls
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -346,7 +345,7 @@ import Transport
             Issue.record("\(String(describing: cluster[asked].output.outcome(of: renewal)))")
             return
         }
-        #expect(try DecodedLeaseResponse(decoding: bytes).ttl == 5)
+        #expect(try ReceivedLeaseResponse(decoding: bytes).ttl == 5)
     }
 
     @Test("lag: deferred responses count as in flight until they expire")

@@ -46,7 +46,7 @@ import TestSupport
                 Issue.record("member \(place) did not respond")
                 return
             }
-            let header = try RespondingMember(decoding: bytes)
+            let header = try ReceivedHeaderResponse(decoding: bytes).header
             #expect(header.memberID == ClusterWorld.id(place))
         }
         cluster.run(milliseconds: 200)
@@ -437,24 +437,5 @@ import TestSupport
         cluster.run(milliseconds: 500)
         for place in 0..<3 { #expect(try cluster[place].content().keys.count == 10) }
         try expectEqual(cluster)
-    }
-}
-
-/// A response's header, whatever the response.
-private struct RespondingMember: WireDecodable {
-    var memberID: UInt64 = 0
-
-    static var empty: Self { Self() }
-
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            guard field.number == 1 else {
-                try reader.skip(field)
-                continue
-            }
-            var header = ResponseHeader.empty
-            try reader.message(field, into: &header)
-            memberID = header.memberID
-        }
     }
 }

@@ -8,7 +8,6 @@ import Storage
 import Testing
 import TestSupport
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -162,7 +161,7 @@ import TestSupport
                 Issue.record("no lease")
                 return
             }
-            let id = try DecodedLeaseResponse(decoding: bytes).id
+            let id = try ReceivedLeaseResponse(decoding: bytes).id
             _ = rig.ask(.leaseRevoke(LeaseRevokeRequest(id: id)))
             ids.append(id)
             #expect(rig.ask(.put(large), after: 140_000) == Self.tooLarge)

@@ -6,7 +6,6 @@ import Storage
 import Testing
 import TestSupport
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import EtcdTestSupport
 @testable import Member

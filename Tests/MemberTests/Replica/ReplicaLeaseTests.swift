@@ -6,7 +6,6 @@ import Storage
 import Testing
 import TestSupport
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -29,12 +28,12 @@ import TestSupport
         }
     }
 
-    private static func lease(_ outcome: Outcome?) throws -> DecodedLeaseResponse {
+    private static func lease(_ outcome: Outcome?) throws -> ReceivedLeaseResponse {
         guard case .response(let bytes)? = outcome else {
             Issue.record("\(String(describing: outcome))")
-            return DecodedLeaseResponse()
+            return ReceivedLeaseResponse()
         }
-        return try DecodedLeaseResponse(decoding: bytes)
+        return try ReceivedLeaseResponse(decoding: bytes)
     }
 
     @Test(
@@ -231,15 +230,15 @@ import TestSupport
         try Self.granted(rig, id: 5, ttl: 10)
         for key in ["b", "a"] { _ = rig.ask(.put(key, "v", lease: 5)) }
         rig.settle(after: 3_100)
-        let bare = try DecodedTimeToLive(
+        let bare = try Self.lease(
             rig.ask(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: false))))
-        #expect(bare == DecodedTimeToLive(id: 5, ttl: 6, grantedTTL: 10, keys: []))
-        let full = try DecodedTimeToLive(
+        #expect([bare.id, bare.ttl, bare.granted] == [5, 6, 10] && bare.keys.isEmpty)
+        let full = try Self.lease(
             rig.ask(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 5, keys: true))))
         #expect(full.keys.sorted() == ["a", "b"])
-        let unknown = try DecodedTimeToLive(
+        let unknown = try Self.lease(
             rig.ask(.leaseTimeToLive(LeaseTimeToLiveRequest(id: 6, keys: true))))
-        #expect(unknown == DecodedTimeToLive(id: 6, ttl: -1, grantedTTL: 0, keys: []))
+        #expect([unknown.id, unknown.ttl, unknown.granted] == [6, -1, 0] && unknown.keys.isEmpty)
     }
 
     // Without this, it terminates the process, as often as a client comes back to keep its lease alive.
@@ -281,7 +280,7 @@ import TestSupport
             if received == corrupt {
                 refusedQueries += 1
             } else {
-                #expect(try DecodedTimeToLive(received).keys.count == 50, "page \(page)")
+                #expect(try Self.lease(received).keys.count == 50, "page \(page)")
             }
         }
         #expect(refusedRenewals > 0 && refusedQueries > 0)

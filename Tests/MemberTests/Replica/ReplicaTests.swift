@@ -6,7 +6,6 @@ import Storage
 import Testing
 import TestSupport
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -49,7 +48,7 @@ import TestSupport
         rig.settle()
         #expect(rig.output.outcomes.map(\.ticket) == tickets)
         let revisions = try rig.output.outcomes.map {
-            try rig.put($0.outcome).header?.value.revision
+            try rig.put($0.outcome).sentHeader?.revision
         }
         #expect(revisions == [2, 3, 4])
     }
@@ -435,11 +434,11 @@ import TestSupport
 
 extension ReplicaRig {
     /// The response to a put.
-    func put(_ outcome: Outcome?) throws -> DecodedPutResponse {
+    func put(_ outcome: Outcome?) throws -> ReceivedPutResponse {
         guard case .response(let bytes)? = outcome else {
             Issue.record("\(String(describing: outcome))")
-            return DecodedPutResponse()
+            return ReceivedPutResponse()
         }
-        return try DecodedPutResponse(decoding: bytes)
+        return try ReceivedPutResponse(decoding: bytes)
     }
 }

@@ -6,7 +6,6 @@
 import Storage
 import Testing
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -31,7 +30,7 @@ import Testing
         let rig = try ExecutorRig()
         let first = try rig.put(PutRequest(key: "a", value: "1", prevKV: true))
         #expect(
-            first.header?.value
+            first.sentHeader
                 == ResponseHeader(clusterID: 0xc1, memberID: 0xa1, revision: 2, raftTerm: 3))
         #expect(first.prevKV == nil)
         let second = try rig.put(PutRequest(key: "a", value: "2", prevKV: true))
@@ -82,16 +81,16 @@ import Testing
         for key in ["c", "a", "b", "d"] { try rig.run(.put(key, key)) }
         _ = rig.executor.takeEvents()
         let request = DeleteRangeRequest(key: "a", rangeEnd: "d", prevKV: true)
-        let response = try DecodedDeleteRangeResponse(decoding: rig.run(.deleteRange(request)))
+        let response = try ReceivedDeleteRangeResponse(decoding: rig.run(.deleteRange(request)))
         #expect(response.deleted == 3)
-        #expect(response.header?.value.revision == 6)
+        #expect(response.sentHeader?.revision == 6)
         #expect(response.prevKVs.map(\.text) == ["a@3", "b@4", "c@2"])
         let events = try #require(rig.executor.takeEvents())
         #expect(events.map(\.key) == ["a", "b", "c"])
         #expect(events.map(\.record.revision) == (0..<3).map { PackedRevision(main: 6, sub: $0) })
-        let nothing = try DecodedDeleteRangeResponse(decoding: rig.run(.deleteRange(request)))
+        let nothing = try ReceivedDeleteRangeResponse(decoding: rig.run(.deleteRange(request)))
         #expect(nothing.deleted == 0)
-        #expect(nothing.header?.value.revision == 6)
+        #expect(nothing.sentHeader?.revision == 6)
         #expect(!rig.executor.hasChangedKeys)
     }
 
@@ -107,21 +106,21 @@ import Testing
                 Self.delete("none"), Self.delete("b", "c"),
             ]))
         #expect(txnResponse.succeeded)
-        #expect(txnResponse.header?.value.revision == 3)
+        #expect(txnResponse.sentHeader?.revision == 3)
         var revisions: [Int64?] = []
         for response in txnResponse.responses {
             switch response {
             case .range(let range):
-                revisions.append(range.header?.value.revision)
+                revisions.append(range.sentHeader?.revision)
                 revisions.append(range.kvs.first?.modRevision)
-            case .put(let put): revisions.append(put.header?.value.revision)
-            case .deleteRange(let deleted): revisions.append(deleted.header?.value.revision)
+            case .put(let put): revisions.append(put.sentHeader?.revision)
+            case .deleteRange(let deleted): revisions.append(deleted.sentHeader?.revision)
             case .none, .txn: Issue.record("\(response)")
             }
         }
         #expect(revisions == [2, 2, 2, 3, 3, 3, 3, 3])
         guard case .range(let inside)? = txnResponse.responses.first else { return }
-        #expect(inside.header?.value == .inTxn(revision: 2))
+        #expect(inside.sentHeader == .inTxn(revision: 2))
     }
 
     @Test("txn: an empty one succeeds, returns nothing and changes nothing")
@@ -129,7 +128,7 @@ import Testing
         let rig = try ExecutorRig()
         let response = try rig.txn(TxnRequest())
         #expect(response.succeeded && response.responses.isEmpty)
-        #expect(response.header?.value.revision == 1)
+        #expect(response.sentHeader?.revision == 1)
         #expect(!rig.executor.hasChangedKeys)
     }
 
@@ -160,7 +159,7 @@ import Testing
             return
         }
         #expect(nested.succeeded)
-        #expect(nested.header?.value == .empty)
+        #expect(nested.sentHeader == .empty)
         #expect(nested.responses.count == 1)
         let again = try rig.txn(
             TxnRequest(compare: [isMissing], success: [], failure: [.txn(inner)]))
@@ -309,8 +308,8 @@ import Testing
     @Test("lease: a short TTL is raised to the minimum, a used ID is refused, and ID 0 is assigned")
     func grant() throws {
         let rig = try ExecutorRig()
-        func grant(_ ttl: Int64, _ id: Int64) throws -> DecodedLeaseResponse {
-            try DecodedLeaseResponse(
+        func grant(_ ttl: Int64, _ id: Int64) throws -> ReceivedLeaseResponse {
+            try ReceivedLeaseResponse(
                 decoding: rig.run(.leaseGrant(LeaseGrantRequest(ttl: ttl, id: id))))
         }
         #expect(try grant(1, 5).ttl == 2)

@@ -5,7 +5,6 @@
 import Storage
 import Testing
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import Member
 @testable import MemberTestSupport
@@ -55,7 +54,7 @@ import Testing
         var txn = TxnRequest(success: operations)
         for _ in 0..<depth { txn = TxnRequest(compare: [isThere], failure: [.txn(txn)]) }
         var response = try rig.txn(txn)
-        #expect(response.header?.value == rig.executor.header(revision: 3))
+        #expect(response.sentHeader == rig.executor.header(revision: 3))
         for _ in 0..<depth {
             #expect(!response.succeeded && response.responses.count == 1)
             guard case .txn(let inner)? = response.responses.first else {
@@ -63,14 +62,14 @@ import Testing
                 return
             }
             response = inner
-            #expect(response.header?.value == .empty)
+            #expect(response.sentHeader == .empty)
         }
         #expect(response.succeeded && response.responses.count == 2)
         guard case .range(let list)? = response.responses.last else {
             Issue.record("no list")
             return
         }
-        #expect(list.header?.value == .inTxn(revision: 3))
+        #expect(list.sentHeader == .inTxn(revision: 3))
         #expect(list.kvs.map(\.value.count) == [1 << 20])
     }
 

@@ -6,7 +6,6 @@
 import Storage
 import Testing
 
-@testable import EtcdResponses
 @testable import Etcd
 @testable import EtcdTestSupport
 @testable import Member
@@ -119,7 +118,8 @@ import Testing
     }
 
     private static func expectRows(
-        _ found: DecodedRangeResponse, _ request: RangeRequest, _ state: ModelStore, _ what: Comment
+        _ found: ReceivedRangeResponse, _ request: RangeRequest, _ state: ModelStore,
+        _ what: Comment
     ) {
         let wanted = expected(request, state)
         let names = found.kvs.map { String(decoding: $0.key.array, as: UTF8.self) }
@@ -154,7 +154,7 @@ import Testing
             let bytes = try Self.response(request, rig, at: revision)
             let state = states[Int(revision ?? last)]
             let what: Comment = "seed \(seed), \(request)"
-            Self.expectRows(try DecodedRangeResponse(decoding: bytes), request, state, what)
+            Self.expectRows(try ReceivedRangeResponse(decoding: bytes), request, state, what)
             // The newest state is the history at its revision
             if revision == nil {
                 #expect(try Self.response(request, rig, at: last) == bytes, what)
@@ -181,7 +181,7 @@ import Testing
             let operation = try RangeOperation(
                 request: request, reader: rig.executor.keys.reader, revision: nil, header: .empty,
                 splits: false, knownCount: known)
-            let page = try DecodedRangeResponse(decoding: operation.run())
+            let page = try ReceivedRangeResponse(decoding: operation.run())
             #expect(page.count == Int64(all.count - seen.count))
             seen += page.kvs.map { String(decoding: $0.key.array, as: UTF8.self) }
             guard page.more else { break }
@@ -324,7 +324,7 @@ import Testing
             #expect(steps >= 4)
             let chunk = try #require(try operation.nextChunk(reader: rig.executor.keys.reader))
             var reader = ProtoReader(chunk)
-            var range = DecodedRangeResponse()
+            var range = ReceivedRangeResponse()
             try reader.message(try #require(try reader.nextField()), into: &range)
             #expect(range.count == revision.map { $0 - 1 } ?? Int64(3 * RangeLimits.rowsPerStep))
         }
@@ -332,16 +332,16 @@ import Testing
 
     /// Steps to the end, with a rest before every other step; how many steps it took, and the response.
     private func finish(_ operation: RangeOperation) throws -> (
-        steps: Int, response: DecodedRangeResponse
+        steps: Int, response: ReceivedRangeResponse
     ) {
         var steps = 1
         while true {
             switch try operation.step() {
             case .more: break
-            case .message(let bytes): return (steps, try DecodedRangeResponse(decoding: bytes))
+            case .message(let bytes): return (steps, try ReceivedRangeResponse(decoding: bytes))
             case .parts, .tooLarge:
                 Issue.record("it is not one message")
-                return (steps, DecodedRangeResponse())
+                return (steps, ReceivedRangeResponse())
             }
             steps += 1
             if steps % 2 == 0 { operation.suspend() }
@@ -421,7 +421,7 @@ import Testing
         let operation = try RangeOperation(
             request: request, reader: rig.executor.keys.reader, revision: nil, header: .empty,
             splits: false, knownCount: known)
-        #expect(try DecodedRangeResponse(decoding: operation.run()).count == count)
+        #expect(try ReceivedRangeResponse(decoding: operation.run()).count == count)
         #expect(operation.continuation?.count == count - limit)
     }
 

@@ -30,7 +30,7 @@ extension GuardedRig {
         guard call.status == .ok, let message = call.messages.first else { return nil }
         do throws(WireError) {
             // In the response to a client it is the whole token.
-            return try LoginResponse(decoding: message).index
+            return try ReceivedAuthenticateResponse(decoding: message).token
         } catch {
             return nil
         }

@@ -4,7 +4,6 @@
 import Storage
 
 @testable import Etcd
-@testable import EtcdResponses
 @testable import Member
 
 /// An executor on a database in memory.
@@ -43,12 +42,12 @@ final class ExecutorRig {
         try executor.execute(body, by: authority)
     }
 
-    func put(_ request: PutRequest) throws -> DecodedPutResponse {
-        try DecodedPutResponse(decoding: run(.put(request)))
+    func put(_ request: PutRequest) throws -> ReceivedPutResponse {
+        try ReceivedPutResponse(decoding: run(.put(request)))
     }
 
-    func txn(_ request: TxnRequest) throws -> DecodedTxnResponse {
-        try DecodedTxnResponse(decoding: run(.txn(request)))
+    func txn(_ request: TxnRequest) throws -> ReceivedTxnResponse {
+        try ReceivedTxnResponse(decoding: run(.txn(request)))
     }
 
     /// The live keys with values and revisions, as text.
@@ -58,7 +57,7 @@ final class ExecutorRig {
             request: request, reader: executor.keys.reader, revision: nil, header: .empty,
             splits: false, knownCount: nil
         ).run()
-        return try DecodedRangeResponse(decoding: bytes).kvs.map {
+        return try ReceivedRangeResponse(decoding: bytes).kvs.map {
             "\(String(decoding: $0.key.array, as: UTF8.self))=\($0.text)"
         }
     }

@@ -72,19 +72,3 @@ final class GuardedRig {
         }
     }
 }
-
-/// A watch's response, reduced to what matters for refusals.
-struct DecodedRefusal: WireDecodable {
-    var canceled = false
-
-    static var empty: Self { Self() }
-
-    mutating func merge(from reader: inout ProtoReader) throws(WireError) {
-        while let field = try reader.nextField() {
-            switch field.number {
-            case 4: canceled = try reader.bool(field)
-            default: try reader.skip(field)
-            }
-        }
-    }
-}

@@ -7,7 +7,6 @@ import TestSupport
 
 @testable import Calls
 @testable import Etcd
-@testable import EtcdResponses
 @testable import Member
 @testable import Services
 @testable import Storage
