@@ -27,7 +27,7 @@ extension MemberProcess {
             ) { _ in }
         self.archiver = archiver
         var hasMore = false
-        if status.leader == node.identity.member, status.incarnation != 0 {
+        if status.raft.leader == node.identity.member, status.replica.incarnation != 0 {
             do throws(ArchiveError) {
                 hasMore = try archiver.step(
                     at: Archiver.StepContext(

@@ -256,7 +256,7 @@ final class MembershipOperator {
 
     /// Checks that all members share one cluster incarnation, and that the replica count justifies each removal.
     func check(at rows: [MemberRow], by process: MemberProcess) {
-        let own = process.status.incarnation
+        let own = process.status.replica.incarnation
         if incarnation == 0 { incarnation = own }
         if own != 0, own != incarnation {
             world.fail(

@@ -43,7 +43,7 @@ final class TreeRecorder: SimulatedClient {
     }
 
     private func read(_ router: RequestRouter) {
-        guard router.context.status.totalBytes > 0 else { return }
+        guard router.context.status.published.totalBytes > 0 else { return }
         do throws(StorageError) {
             _ = try router.context.store.read { (keys, _) throws(StorageError) in
                 try respondingV2 { () throws(V2Failure) in

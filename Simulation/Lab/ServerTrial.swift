@@ -124,7 +124,7 @@ package final class ServerTrial {
     private func warmUp(_ trial: inout Trial) {
         guard settings.warmup > .zero else { return }
         func term() -> UInt64 {
-            world.nodes.compactMap { $0.process?.status.term.rawValue }.max() ?? 0
+            world.nodes.compactMap { $0.process?.status.raft.term.rawValue }.max() ?? 0
         }
         let first = term()
         world.run(until: world.now.after(microseconds: UInt64(settings.warmup.microseconds)))

@@ -29,7 +29,8 @@ final class SnapshotTransfer {
         self.target = target
         fetch = SnapshotFetch(
             corruption, of: target.store.pages, target.store.log, disk: target.node.disk,
-            directory: MemberProcess.directoryPath, status: target.status, notify: target.add)
+            directory: MemberProcess.directoryPath, status: target.status.corruption,
+            notify: target.add)
         fetch.indexMin = index
     }
 

@@ -135,7 +135,7 @@ final class ProcessOutput: ReplicaOutput {
                 break
             }
             world.network.update(process, process.directory.peersToDial)
-            let isLearner = process.status.isLearner
+            let isLearner = process.status.raft.isLearner
             for reason in ClientGate.conditions(
                 in: row, of: process.settings.member, isLearner: isLearner)
             {

@@ -7,11 +7,11 @@
 extension Invariants {
     /// Checks that no member uses a format above `.plain` until every member has restarted with the new release.
     func checkFormat(_ process: MemberProcess) {
-        guard world.setup.isUpgraded, process.status.format > .plain else { return }
+        guard world.setup.isUpgraded, process.status.published.format > .plain else { return }
         for node in world.nodes where node.starts == 1 {
             world.fail(
                 "format of all members",
-                "\(process.node.name) has format \(process.status.format), which \(node.name) cannot read"
+                "\(process.node.name) has format \(process.status.published.format), which \(node.name) cannot read"
             )
         }
     }

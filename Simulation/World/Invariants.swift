@@ -160,7 +160,7 @@ final class Invariants {
         guard replica.failure == nil else { return }
         let commit = replica.node.commit.rawValue
         let last = replica.node.last.index.rawValue
-        let applied = process.status.applied.rawValue
+        let applied = process.status.published.applied.rawValue
         if let wake = replica.nextWake, wake <= replica.now {
             world.fail(
                 "no turn for nothing",

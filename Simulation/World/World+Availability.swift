@@ -47,7 +47,7 @@ extension World {
         }
         run(until: now.after(microseconds: timeout)) { isServed }
         guard !isServed, let process = node.process, process.hasOpenPorts,
-            !process.status.refusesAsLearner
+            !process.status.raft.refusesAsLearner
         else { return nil }
         let health = process.status.health
         if mustServe, !health.state.serves {

@@ -205,7 +205,7 @@ extension World {
             return fail("declared number", membershipOperator.state)
         }
         let states = nodes.filter { !$0.isRetired }.map { node in
-            "\(node.name) at \(node.process?.status.applied.rawValue ?? 0)"
+            "\(node.name) at \(node.process?.status.published.applied.rawValue ?? 0)"
                 + (node.process?.replica.corruption.map { ", damaged: \($0)" } ?? "")
         }
         fail(

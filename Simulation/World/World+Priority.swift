@@ -28,13 +28,13 @@ extension World {
         }
         requireNoAttempt(by: leader, for: 40 * unit, "although no member has a higher priority")
         guard failure == nil, let lower = votingNodes.first(where: { priority($0) != highest }),
-            clients.operators.leader === leader, let term = leader.process?.status.term
+            clients.operators.leader === leader, let term = leader.process?.status.raft.term
         else { return }
         let request = MoveLeaderRequest(targetID: lower.identity.member.rawValue)
         clients.ask(leader.machine, .moveLeader, request.encoded(), timeout: .seconds(5)) { _ in }
         run(until: now.after(microseconds: .seconds(1))) { clients.operators.leader === lower }
         guard clients.operators.leader === lower,
-            lower.process?.status.term.rawValue == term.rawValue + 1
+            lower.process?.status.raft.term.rawValue == term.rawValue + 1
         else { return }
         requireNoAttempt(
             by: lower, for: 20 * unit, "soon after an operator has moved the leadership there")
@@ -44,10 +44,12 @@ extension World {
     private func requireNoAttempt(by node: SimulatedNode, for microseconds: UInt64, _ when: String)
     {
         guard let process = node.process else { return }
-        let (term, count) = (process.status.term, process.replica.transfer.preference.attemptCount)
+        let (term, count) = (
+            process.status.raft.term, process.replica.transfer.preference.attemptCount
+        )
         let hasAttempted = { process.replica.transfer.preference.attemptCount > count }
         run(until: now.after(microseconds: microseconds)) {
-            hasAttempted() || process.status.term != term
+            hasAttempted() || process.status.raft.term != term
         }
         if failure == nil, hasAttempted() { fail("priority", "\(node.name) gives way \(when)") }
     }

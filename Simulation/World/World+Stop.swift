@@ -19,10 +19,10 @@ extension World {
         let next = { [self] in perform(steps.dropFirst(), of: process, done) }
         switch steps.first {
         case .transferLeadership:
-            if process.leads, !process.status.leadsAsSoleVoter { process.add(.leave) }
+            if process.leads, !process.status.raft.leadsAsSoleVoter { process.add(.leave) }
             let timeout: UInt64 = .milliseconds(process.settings.electionTimeoutMilliseconds)
             wait(process, until: now.after(microseconds: timeout)) {
-                !process.leads || process.status.leadsAsSoleVoter
+                !process.leads || process.status.raft.leadsAsSoleVoter
             } then: {
                 next()
             }
@@ -53,5 +53,5 @@ extension World {
 }
 
 extension MemberProcess {
-    fileprivate var leads: Bool { status.leader == node.identity.member }
+    fileprivate var leads: Bool { status.raft.leader == node.identity.member }
 }

@@ -22,12 +22,14 @@ extension World {
     /// the client requires. A compaction or a stall can justify closing the stream too.
     func checkEnd(ofStreamOn process: MemberProcess, needsLeader: Bool, _ status: RPCStatus) {
         // A compaction may remove a revision while its events are being streamed.
-        if status == WatchHub.transferInterrupted, process.status.compactedRevision > 0 { return }
+        if status == WatchHub.transferInterrupted, process.status.published.compactedRevision > 0 {
+            return
+        }
         // A slow disk can stall a member with a small memory limit, and the stall lasts until the member catches up.
         let wasSlow = process.node.disk.syncMicrosecondsMax > setup.disk.syncMicroseconds
-        if process.status.isStalled, setup.memoryLimits != nil, wasSlow { return }
-        let isLeaderMissing = needsLeader && process.status.leader == nil
-        guard process.acceptsCalls, !process.status.isLearner, process.node.disk.isHealthy,
+        if process.status.appends.isStalled, setup.memoryLimits != nil, wasSlow { return }
+        let isLeaderMissing = needsLeader && process.status.raft.leader == nil
+        guard process.acceptsCalls, !process.status.raft.isLearner, process.node.disk.isHealthy,
             !isLeaderMissing
         else { return }
         fail(
@@ -38,7 +40,7 @@ extension World {
     /// Schedules a check that a member, having lost its leader, closes the streams that require a leader.
     func awaitEnds(ofStreamsOn process: MemberProcess) {
         // Servers poll by their own clock, so a frozen clock can delay them arbitrarily.
-        guard let leaderlessPeriod = process.status.leaderlessPeriod,
+        guard let leaderlessPeriod = process.status.raft.leaderlessPeriod,
             !setup.rules.contains(where: { $0.keyword == .freeze })
         else { return }
         let lost = now
@@ -46,7 +48,7 @@ extension World {
         process.after(microseconds: .milliseconds(Self.leaderlessTimeoutsMax * timeout)) {
             [self] process in
             // Skip a process that was paused: it may not have polled yet.
-            guard process.status.leaderlessPeriod == leaderlessPeriod,
+            guard process.status.raft.leaderlessPeriod == leaderlessPeriod,
                 process.node.pausedUntil <= lost,
                 clients.hasWatches(needingLeaderOn: process)
             else { return }

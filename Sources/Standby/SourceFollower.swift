@@ -141,7 +141,9 @@ package final class SourceFollower {
 
     private func connect() throws(StandbyFailure) {
         // A copy frees the space of the attempt before it.
-        guard !store.status.isOutOfSpace || store.record.phase == .copying || store.task != nil
+        guard
+            !store.status.published.isOutOfSpace || store.record.phase == .copying
+                || store.task != nil
         else {
             throw .failed("the standby has a NOSPACE alarm: raise its quota, or free disk space")
         }

@@ -36,7 +36,7 @@ package final class SourceScout {
         guard store.options.settings.isOn, store.host.now >= backoff.nextAttempt else { return }
         do throws(StandbyFailure) {
             try store.reload()
-            guard store.record.unreachableTerm == term.rawValue, !store.status.isLearner else {
+            guard store.record.unreachableTerm == term.rawValue, !store.status.raft.isLearner else {
                 return
             }
             let clusterID = try endpoints.connect().header.clusterID

@@ -92,8 +92,8 @@ final class StandbyStore {
     /// - Parameter ownChanges: how often the caller has changed the phase since the last reload.
     /// - Throws: `interrupted` if an operator has changed it too, which makes the work in progress obsolete.
     func reload(ownChanges: UInt64 = 0) throws(StandbyFailure) {
-        guard status.term == term, !host.isStopping else { throw .interrupted }
-        let (index, epoch) = (status.applied, record.epoch)
+        guard status.raft.term == term, !host.isStopping else { throw .interrupted }
+        let (index, epoch) = (status.published.applied, record.epoch)
         guard index != readIndex else { return }
         (record, revision) = try read { (keys, view) throws(StorageError) in
             (try StandbyRecord(storedOn: keys.connection), view.revision)

@@ -84,7 +84,7 @@ final class ModelCluster {
     var leader: Int { world.leader ?? 0 }
     var newest: State { history[history.count - 1] }
     var timeline: UInt64 {
-        StoreTimeline.id(ofIncarnation: Int64(bitPattern: world[leader].status.incarnation))
+        StoreTimeline.id(ofIncarnation: Int64(bitPattern: world[leader].status.replica.incarnation))
     }
     private var now: Tick { Tick(milliseconds: UInt64(clocks.time.milliseconds)) }
 
@@ -121,7 +121,7 @@ final class ModelCluster {
         guard case .response = world.ask(leader, .put("k", value)) else {
             throw ModelFailure("a put failed")
         }
-        history.append(State(revision: world[leader].status.revision, value: value))
+        history.append(State(revision: world[leader].status.published.revision, value: value))
     }
 
     /// Stops a member, as SIGTERM does or as SIGKILL does.
@@ -193,7 +193,7 @@ final class ModelCluster {
         let newest = try world[leader].read { (reader, _) throws(StorageError) in
             try RevisionTimes(connection: reader.connection).span(atOrBefore: .max)?.second ?? 0
         }
-        let (reading, term) = (clocks.read(leader), world[leader].status.term.rawValue)
+        let (reading, term) = (clocks.read(leader), world[leader].status.raft.term.rawValue)
         if processes[leader].clockWatch.isCheckDue(reading, term: term, newest: { newest }) {
             _ = world.ask(leader, .control(.archive(ArchiveRequest(.checkClock))))
         }
@@ -217,7 +217,10 @@ final class ModelCluster {
                 processes[member].monitor.noteIdle(
                     record: archiver == nil ? record : nil,
                     leader: MemberID(world.ids[leader]),
-                    state: (world[member].status.databaseHash, world[member].status.revision),
+                    state: (
+                        world[member].status.published.databaseHash,
+                        world[member].status.published.revision
+                    ),
                     now: now)
             }
             processes[member].hadTurn = hasTurn

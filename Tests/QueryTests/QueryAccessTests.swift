@@ -14,9 +14,9 @@ import Testing
     private func query(_ rig: GuardedRig, token: String?, during change: () -> Void) -> FakeCall {
         let call = FakeCall()
         call.credentials = Credentials(token: token, commonName: nil)
-        rig.rig.status.leadsAsSoleVoter = false
+        rig.rig.status.raft.leadsAsSoleVoter = false
         rig.begin(call, .query, QueryRequest.with { $0.sql = "SELECT * FROM keys" }.encoded())
-        rig.rig.status.leadsAsSoleVoter = true
+        rig.rig.status.raft.leadsAsSoleVoter = true
         let held = rig.loop.takeSubmitted()
         #expect(call.isOpen)
         change()

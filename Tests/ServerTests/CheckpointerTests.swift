@@ -219,7 +219,7 @@ private final class CheckpointDriver {
                     return
                 }
             }
-            let compaction = CompactionRequest(revision: rig.status.revision)
+            let compaction = CompactionRequest(revision: rig.status.published.revision)
             _ = rig.ask(.compact(compaction), after: 100)
             rig.member.checkpoints.checkSpace()
             while try !rig.checkpointStep(pages: 1024) { rig.settle() }

@@ -248,8 +248,8 @@ import Transport
         }
         // Given one of three whose table has another URL of the member that connects, while the third leads
         member.directory.set(Self.rows, removed: [])
-        inboxes[0].status.leader = 3
-        for inbox in inboxes { inbox.status.incarnation = 0xF1 }
+        inboxes[0].status.raft.leader = 3
+        for inbox in inboxes { inbox.status.replica.incarnation = 0xF1 }
         let (listener, row) = try Self.listen(member)
         try Self.onLoop(of: other) { other.update([row]) }
         #expect(connects())
@@ -259,9 +259,9 @@ import Transport
         #expect(!member.directory.isProvisionalPeer(2))
         // When both have new entries, and the leader is gone
         for inbox in inboxes {
-            inbox.status.note(last: EntryID(term: Term(1), index: LogIndex(9)))
+            inbox.status.raft.note(last: EntryID(term: Term(1), index: LogIndex(9)))
         }
-        inboxes[0].status.leader = nil
+        inboxes[0].status.raft.leader = nil
         try Self.onLoop(of: member) { member.lostLeader() }
         // Then it dials that one where it says that it is
         #expect(connects())

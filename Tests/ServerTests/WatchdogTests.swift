@@ -46,17 +46,17 @@ import Testing
         for _ in 0..<3 { try look(responsive: [loops[0]]) }
         for early in 1...5 { watchdog.turn(now: now + UInt64(early)) }
         // Then it may still be at work
-        #expect(status.hungLoop == nil)
+        #expect(status.threads.hungLoop == nil)
         #expect(signs == 4)
         // But not after the third
         for _ in 0..<3 { try look(responsive: [loops[0]]) }
-        #expect(status.hungLoop == 1)
+        #expect(status.threads.hungLoop == 1)
         #expect(signs == 4)
         // And once it continues all is well
         hang.trigger()
         try loops[1].submit {}.wait()
         try look(responsive: loops)
-        #expect(status.hungLoop == nil)
+        #expect(status.threads.hungLoop == nil)
         #expect(signs == 5)
 
         sink.stop(within: patienceNanoseconds)
@@ -73,7 +73,7 @@ import Testing
         defer { running.node.stop() }
         let well = try response("/livez", of: running)
         #expect(well.hasSuffix("\r\n\r\nok\n"))
-        running.node.status.hungLoop = 0
+        running.node.status.threads.hungLoop = 0
         let fault = "the replica loop is unresponsive"
         let live = try response("/livez", of: running)
         #expect(live.hasPrefix("HTTP/1.1 503 "))

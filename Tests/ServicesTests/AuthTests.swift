@@ -280,8 +280,8 @@ import Testing
         let rig = try GuardedRig.enabled()
         let token = try #require(rig.logIn("root", "r"))
         // A member that is behind, and not alone
-        rig.rig.status.leadsAsSoleVoter = false
-        let early = "abcdefghijklmnop.\(rig.rig.status.applied.rawValue + 1000)"
+        rig.rig.status.raft.leadsAsSoleVoter = false
+        let early = "abcdefghijklmnop.\(rig.rig.status.published.applied.rawValue + 1000)"
         let calls = (0..<2).map { _ in FakeCall() }
         for call in calls {
             call.credentials = Credentials(token: early)
@@ -293,7 +293,7 @@ import Testing
             return
         }
         // Up to date, there is still no such login
-        rig.rig.status.leadsAsSoleVoter = true
+        rig.rig.status.raft.leadsAsSoleVoter = true
         rig.run()
         for call in calls {
             #expect(call.status == EtcdError.invalidAuthToken.status && !call.isPaused)
@@ -307,8 +307,8 @@ import Testing
     @Test("token: messages that wait for one are bounded in bytes, and freed with their calls")
     func tokenAheadBounds() throws {
         let rig = try GuardedRig.enabled()
-        rig.rig.status.leadsAsSoleVoter = false
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leadsAsSoleVoter = false
+        rig.rig.status.raft.leader = nil
         let message = [UInt8](repeating: 0, count: 2 << 20)
         let calls = (0..<10).map { _ in FakeCall() }
         for (number, call) in calls.enumerated() {

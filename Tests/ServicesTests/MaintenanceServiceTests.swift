@@ -21,7 +21,7 @@ import Testing
             Issue.record("the replica was not asked")
             return
         }
-        rig.rig.status.leader = 7
+        rig.rig.status.raft.leader = 7
         #expect(rig.call(.moveLeader, request).status == EtcdError.notLeader.status)
         #expect(rig.loop.takeSubmitted().isEmpty)
     }

@@ -35,7 +35,7 @@ import Testing
     func manyWaitingReads() throws {
         let rig = try RouterRig()
         put(rig, "k", Bytes([UInt8](repeating: 1, count: 1_000_000)))
-        rig.rig.status.leadsAsSoleVoter = false
+        rig.rig.status.raft.leadsAsSoleVoter = false
         let calls = (0..<100).map { _ in rig.call(.range, RangeRequest(key: "k").encoded()) }
         guard case .call(let ticket)? = rig.loop.takeSubmitted().first?.origin else {
             Issue.record("no request was submitted")
@@ -73,9 +73,9 @@ import Testing
         let rig = try RouterRig()
         var request = PutRequest()
         request.key = "k"
-        let leader = rig.rig.status.leader
+        let leader = rig.rig.status.raft.leader
         let taken = rig.call(.put, request.encoded())
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leader = nil
         let untaken = rig.call(.put, request.encoded())
         let late = rig.call(.put, request.encoded())
         for _ in 0..<8 { rig.loop.pass(milliseconds: 1000) }
@@ -84,8 +84,8 @@ import Testing
         #expect(late.status == EtcdError.contextDeadlineExceeded.status)
         // There was a leader meanwhile
         let unsure = rig.call(.put, request.encoded())
-        rig.rig.status.leader = leader
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leader = leader
+        rig.rig.status.raft.leader = nil
         for _ in 0..<8 { rig.loop.pass(milliseconds: 1000) }
         #expect(unsure.status == EtcdError.timeout.status)
     }
@@ -98,7 +98,7 @@ import Testing
         // Given an isolated member
         cluster.isolate(place)
         cluster.run(milliseconds: 3000)
-        #expect(cluster[place].status.leader == nil)
+        #expect(cluster[place].status.raft.leader == nil)
         let rig = RouterRig(beside: cluster[place])
         rig.loop.pass(milliseconds: cluster.now)
         // When clients call it with timeouts of half a second and a minute
@@ -136,29 +136,29 @@ import Testing
         _ = rig.call(.put, PutRequest(key: "k").encoded())
         _ = rig.call(.leaseTimeToLive, LeaseTimeToLiveRequest(id: 1).encoded())
         for _ in 0..<8 { rig.loop.pass(milliseconds: 1000) }
-        #expect(status.failedProposals == 1)
+        #expect(status.requests.failedProposals == 1)
         // When its outcome is reported afterwards
         fail(with: .timeoutLeaderFailure)
-        #expect(status.failedProposals == 1)
+        #expect(status.requests.failedProposals == 1)
         // When one is lost with its leader, and one is refused
         _ = rig.call(.put, PutRequest(key: "k").encoded())
         fail(with: .timeoutLeaderFailure)
-        #expect(status.failedProposals == 2)
+        #expect(status.requests.failedProposals == 2)
         _ = rig.call(.leaseGrant, LeaseGrantRequest(ttl: 60, id: 7).encoded())
         fail(with: .leaseExists)
-        #expect(status.failedProposals == 2)
+        #expect(status.requests.failedProposals == 2)
     }
 
     @Test("reads that time out waiting for a read index count as one failure")
     func missedReadIndex() throws {
         let rig = try RouterRig()
-        rig.rig.status.leadsAsSoleVoter = false
+        rig.rig.status.raft.leadsAsSoleVoter = false
         let calls = (0..<3).map { _ in rig.call(.range, RangeRequest(key: "k").encoded()) }
         for _ in 0..<8 { rig.loop.pass(milliseconds: 1000) }
         #expect(calls.allSatisfy { $0.status == EtcdError.timeout.status })
         let counts = rig.rig.status.counts
         #expect((counts.failedReadIndexes.now, counts.slowReadIndexes.now) == (1, 1))
-        #expect(rig.rig.status.failedProposals == 0)
+        #expect(rig.rig.status.requests.failedProposals == 0)
     }
 
     @Test("G9: without a leader, streams that require one are closed and their state is freed")
@@ -170,13 +170,13 @@ import Testing
         rig.router.receive(observing, .observe, LeaderRequest(name: "e").encoded())
         rig.settle()
         #expect(rig.rig.status.counts.watchers.now == 2)
-        let leader = rig.rig.status.leader
-        rig.rig.status.leader = nil
+        let leader = rig.rig.status.raft.leader
+        rig.rig.status.raft.leader = nil
         for _ in 0..<6 { rig.loop.pass(milliseconds: 1000) }
         #expect(watching.status == EtcdError.noLeader.status)
         #expect(observing.status == EtcdError.noLeader.status)
         #expect(rig.rig.status.counts.watchers.now == 0)
-        rig.rig.status.leader = leader
+        rig.rig.status.raft.leader = leader
         // Nothing is said on either any more: the calls would notice.
         put(rig, "k", "v")
         put(rig, "e/1", "v")
@@ -185,8 +185,8 @@ import Testing
     @Test("G9: new streams are accepted during an election, and refused after an election timeout")
     func arrivalBetweenLeaders() throws {
         let rig = try RouterRig()
-        rig.rig.status.leaderLostAt = rig.loop.now
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leaderLostAt = rig.loop.now
+        rig.rig.status.raft.leader = nil
         let early = watch(rig, key: "k", needsLeader: true)
         #expect(early.isOpen)
         rig.loop.pass(milliseconds: 1000)
@@ -199,19 +199,19 @@ import Testing
     @Test("G9: a leader loss while no stream was open does not affect later streams")
     func formerLoss() throws {
         let rig = try RouterRig()
-        let leader = rig.rig.status.leader
+        let leader = rig.rig.status.raft.leader
         // Given a stream that its client ended while there was no leader
         let former = watch(rig, key: "k", needsLeader: true)
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leader = nil
         rig.loop.pass(milliseconds: 1000)
         rig.router.cancel(former.work)
         former.isOpen = false
         rig.loop.pass(milliseconds: 1000)
         // When there is one again, and it is lost much later
-        rig.rig.status.leader = leader
+        rig.rig.status.raft.leader = leader
         rig.loop.pass(milliseconds: 60_000)
         let later = watch(rig, key: "k", needsLeader: true)
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leader = nil
         // Then a stream opened since has three election timeouts from there
         for _ in 0..<3 {
             rig.loop.pass(milliseconds: 1000)
@@ -255,7 +255,7 @@ import Testing
     @Test("C4: a physical compaction that no leader continues ends with an error")
     func leaderlessCompaction() throws {
         let (rig, call) = try compacting()
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leader = nil
         for _ in 0..<6 { rig.loop.pass(milliseconds: 1000) }
         #expect(call.status == EtcdError.noLeader.status)
     }
@@ -263,7 +263,7 @@ import Testing
     @Test("C4, M4: a physical compaction that the alarm CORRUPT holds up ends with an error")
     func corruptCompaction() throws {
         let (rig, call) = try compacting()
-        rig.rig.status.alarmKinds = 1 << 2
+        rig.rig.status.published.alarmKinds = 1 << 2
         rig.loop.pass(milliseconds: 1000)
         #expect(call.status == EtcdError.corrupt.status)
     }
@@ -315,7 +315,7 @@ import Testing
     @Test("reads that wait for an index send the next request once one completes or is refused")
     func queries() throws {
         let rig = try RouterRig()
-        rig.rig.status.leadsAsSoleVoter = false
+        rig.rig.status.raft.leadsAsSoleVoter = false
         var request = RangeRequest()
         request.key = "k"
         var calls: [FakeCall] = []
@@ -360,10 +360,10 @@ import Testing
         let token = try #require(rig.logIn("root", "r"))
         rig.call(.leaseGrant, LeaseGrantRequest(ttl: 60, id: 7).encoded(), token: token)
         // The login of this token has yet to come here.
-        rig.rig.status.leadsAsSoleVoter = false
+        rig.rig.status.raft.leadsAsSoleVoter = false
         let call = FakeCall()
         call.credentials = Credentials(
-            token: "abcdefghijklmnop.\(rig.rig.status.applied.rawValue + 1000)")
+            token: "abcdefghijklmnop.\(rig.rig.status.published.applied.rawValue + 1000)")
         rig.router.start(call, method)
         for message in messages { rig.router.receive(call, method, message) }
         rig.router.halfClose(call.work)
@@ -373,7 +373,7 @@ import Testing
             return call
         }
         // Without auth any token will do.
-        rig.rig.status.leadsAsSoleVoter = true
+        rig.rig.status.raft.leadsAsSoleVoter = true
         #expect(rig.call(.authDisable, [], token: token).status == .ok)
         #expect(call.isOpen && call.messages.isEmpty)
         rig.router.take(.readable(query))

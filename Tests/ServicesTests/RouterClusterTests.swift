@@ -68,7 +68,7 @@ import Testing
         #expect(response.members.map(\.id) == [ReplicaRig.identity.member.rawValue])
         #expect(response.clusterID == ReplicaRig.identity.clusterID)
         // A member that is not alone has to ask
-        rig.rig.status.leadsAsSoleVoter = false
+        rig.rig.status.raft.leadsAsSoleVoter = false
         let quorum = rig.call(.memberList, MemberListRequest(linearizable: true).encoded())
         #expect(quorum.messages.isEmpty && quorum.isOpen)
         guard case .readIndex? = rig.loop.takeSubmitted().first?.body else {
@@ -82,7 +82,7 @@ import Testing
     @Test("K8: a learner refuses health checks but reports its status")
     func learner() throws {
         let rig = try RouterRig()
-        rig.rig.status.isLearner = true
+        rig.rig.status.raft.isLearner = true
         for method in [.healthCheck, .healthWatch, .healthList] as [Method] {
             #expect(rig.call(method, []).status == EtcdError.notSupportedForLearner.status)
         }

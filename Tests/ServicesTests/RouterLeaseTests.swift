@@ -20,7 +20,7 @@ import Testing
         for (id, ttl) in [(5, 500), (6, 100), (7, 900)] as [(Int64, Int64)] {
             _ = rig.rig.ask(.leaseGrant(LeaseGrantRequest(ttl: ttl, id: id)))
         }
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leader = nil
         let call = rig.call(.leaseLeases, [])
         #expect(call.status == .ok)
         #expect(call.messages.first?.suffix(12) == Self.list([6, 5, 7])[...])
@@ -36,16 +36,16 @@ import Testing
             rig.call(.leaseGrant, LeaseGrantRequest(ttl: 600, id: lease).encoded(), token: root)
             rig.call(.put, PutRequest(key: key, lease: lease).encoded(), token: root)
         }
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leader = nil
         #expect(rig.call(.leaseLeases, []).status == EtcdError.userNameEmpty.status)
         #expect(
             rig.call(.leaseLeases, [], token: user).status == EtcdError.permissionDenied.status)
         let all = rig.call(.leaseLeases, [], token: root)
         #expect(all.messages.first?.suffix(8) == Self.list([5, 6])[...])
         // Without the other's key there is nothing left that the user may not see.
-        rig.rig.status.leader = ReplicaRig.identity.member
+        rig.rig.status.raft.leader = ReplicaRig.identity.member
         rig.call(.deleteRange, DeleteRangeRequest(key: "b").encoded(), token: root)
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leader = nil
         #expect(rig.call(.leaseLeases, [], token: user).status == .ok)
     }
 

@@ -28,14 +28,14 @@ import Testing
     @Test("snapshots: a snapshot waits for all acknowledged writes, unless there is no leader")
     func linearizable() throws {
         let rig = try RouterRig()
-        rig.rig.status.leadsAsSoleVoter = false
+        rig.rig.status.raft.leadsAsSoleVoter = false
         let call = stalled(rig)
         #expect(call.isOpen && !isRunning(call))
         guard case .readIndex? = rig.loop.takeSubmitted().first?.body else {
             Issue.record("no request was submitted")
             return
         }
-        rig.rig.status.leader = nil
+        rig.rig.status.raft.leader = nil
         #expect(isRunning(stalled(rig)))
         rig.loop.forget()
     }

@@ -81,7 +81,7 @@ import Testing
                     .deleteRange(DeleteRangeRequest(key: Bytes(Array(key.utf8)))),
                     .put(PutRequest(key: Bytes(Array("t\(key)".utf8)), value: "t")),
                 ]))
-        case 3: return .compact(CompactionRequest(revision: rig.status.revision - 20))
+        case 3: return .compact(CompactionRequest(revision: rig.status.published.revision - 20))
         case 4:
             return .put(key, String(repeating: "v", count: .random(in: 0..<20_000, using: &random)))
         default:
@@ -129,7 +129,7 @@ import Testing
         for _ in 0..<(Int(seed) * 400) { _ = rig.rig.ask(request(&random, rig.rig)) }
         let expected = try history(rig.rig)
         let leases = try rig.rig.content().leases
-        let revision = rig.rig.status.revision
+        let revision = rig.rig.status.published.revision
 
         let file = BoltBytes(
             try taken(rig) {

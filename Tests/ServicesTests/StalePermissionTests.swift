@@ -20,7 +20,7 @@ import Testing
         let options = UserAddOptions(noPassword: true)
         rig.call(.userAdd, AuthUserAddRequest(name: "root", options: options).encoded())
         rig.call(.userGrantRole, AuthUserRoleRequest(user: "root", role: "root").encoded())
-        rig.rig.status.leadsAsSoleVoter = false
+        rig.rig.status.raft.leadsAsSoleVoter = false
         return rig
     }
 
@@ -121,7 +121,7 @@ import Testing
             _ = rig.router.changeV2(account, Array(json.utf8), by: nobody) { _ in }
             rig.run()
         }
-        rig.rig.status.leadsAsSoleVoter = false
+        rig.rig.status.raft.leadsAsSoleVoter = false
         let path = V2Path(.keys, "/k".utf8)
         var (events, ends) = (0, 0)
         let refusal = try rig.router.v2.begin(

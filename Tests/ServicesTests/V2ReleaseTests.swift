@@ -47,10 +47,10 @@ import Testing
             _ = router.router.changeV2(Self.command(), by: client) { results.append($0) }
             router.settle()
         }
-        router.rig.status.hasMemberWithoutV2 = true
+        router.rig.status.peers.hasMemberWithoutV2 = true
         change()
         #expect(throws: RPCStatus.self) { try results.last?.get() }
-        router.rig.status.hasMemberWithoutV2 = false
+        router.rig.status.peers.hasMemberWithoutV2 = false
         change()
         #expect(try results.last?.get().isCreated == true)
     }

@@ -29,7 +29,7 @@ import Testing
         #expect(try change(rig, .user("root"), #"{"user":"root","password":"r"}"#).refusal == nil)
         #expect(try change(rig, .role("guest"), #"{"role":"guest"}"#).refusal == nil)
         #expect(try change(rig, .authEnabled, "").refusal == nil)
-        rig.rig.status.hasMemberWithoutV2 = true
+        rig.rig.status.peers.hasMemberWithoutV2 = true
         var response: Result<V2Response, RPCStatus>?
         let command = V2Command(.put, V2Path(.keys, "/a".utf8))
         _ = rig.router.changeV2(command, by: Self.nobody) { response = $0 }

@@ -207,7 +207,7 @@ extension Drill {
             try demand("etcd's writes are kept", pages?.etcdData.outline.last == last)
         }
         try demand("the majority serves", rolledBack.allSatisfy { writes($0) })
-        let incarnations = Set(world.nodes.compactMap { $0.process?.status.incarnation })
+        let incarnations = Set(world.nodes.compactMap { $0.process?.status.replica.incarnation })
         try demand("the old store stays apart", incarnations.count == 2)
     }
 }

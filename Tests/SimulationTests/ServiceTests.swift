@@ -42,7 +42,7 @@ struct ServiceTests {
     @Test("stream end: a server that ends watches has a reason for it")
     func reasons() throws {
         let excuses: [(MemberProcess) -> Void] = [
-            { _ in }, { $0.acceptsCalls = false }, { $0.status.isLearner = true },
+            { _ in }, { $0.acceptsCalls = false }, { $0.status.raft.isLearner = true },
             { $0.node.disk.faults.readErrors = 1 },
         ]
         for (number, excuse) in excuses.enumerated() {

@@ -53,7 +53,7 @@ extension Drill {
         let node = try emptyMachine()
         world.start(node)
         for _ in 0..<random.within(2...20) { try prepare("it serves", writes(node)) }
-        let acknowledged = try #require(node.process).status.revision
+        let acknowledged = try #require(node.process).status.published.revision
         let names = ["identity", "db", "db.pages", "db.meta", "log"]
         let lost = names.indices.filter { bits >> $0 & 1 == 1 }.map {
             "\(MemberProcess.directoryPath)/\(names[$0])"
@@ -66,7 +66,8 @@ extension Drill {
         try restore(kept, on: node)
         world.start(node)
         guard node.process != nil, writes(node, attempts: 4) else { return }
-        try demand("no older store is served", node.process?.status.revision ?? 0 > acknowledged)
+        try demand(
+            "no older store is served", node.process?.status.published.revision ?? 0 > acknowledged)
     }
 
     /// Its peers have refused it earlier, and are down now.

@@ -66,8 +66,8 @@ package final class Archiver {
 
         package init(now: Tick, clocks: ClockReading, status: SharedStatus) {
             (self.now, self.clocks) = (now, clocks)
-            isSoleVoter = status.leadsAsSoleVoter
-            hasLeader = status.leader != nil && !status.isStalled
+            isSoleVoter = status.raft.leadsAsSoleVoter
+            hasLeader = status.raft.leader != nil && !status.appends.isStalled
         }
     }
 

@@ -87,8 +87,8 @@ package final class PeerDirectory {
         (ownURLs, self.migrationState) = (urls, migrationState)
         // etcd's first election begins term 2, so a log that ends in term 1 has never had a leader.
         migratedAsSingleNode = stored.peers.count == 1 && migrationState?.outline.lastTerm ?? 0 > 1
-        status.hasNoInboundPeer = !urls.isEmpty
-        status.migration = migrationState?.migrationID ?? 0
+        status.handshake.hasNoInboundPeer = !urls.isEmpty
+        status.handshake.migration = migrationState?.migrationID ?? 0
         checkOwnURL()
     }
 
@@ -122,7 +122,7 @@ package final class PeerDirectory {
         seedMembers = isCurrent ? [] : seedMembers.filter { !removed.contains($0.member) }
         // Keep a provisional leader: the entry that adds it or updates its URL may not be applied yet.
         provisionalPeers.removeAll { peer in
-            peer.member != status.leader ?? .nobody || removed.contains(peer.member)
+            peer.member != status.raft.leader ?? .nobody || removed.contains(peer.member)
                 || urls(of: peer.member).contains { peer.peerURLs.contains($0) }
         }
         checkOwnURL()
@@ -130,8 +130,9 @@ package final class PeerDirectory {
 
     private func checkOwnURL() {
         let listed = urls(of: ownID)
-        status.isURLUnconfirmed =
-            status.hasNoInboundPeer && !listed.isEmpty && !listed.contains(where: ownURLs.contains)
+        status.handshake.isURLUnconfirmed =
+            status.handshake.hasNoInboundPeer && !listed.isEmpty
+            && !listed.contains(where: ownURLs.contains)
     }
 
     /// Checks a peer's hello (handshake), even one with wrong IDs; returns new evidence that local data is superseded.
@@ -140,7 +141,7 @@ package final class PeerDirectory {
         by identity: Identity
     ) -> Supersession? {
         if hello.clusterID == identity.clusterID, hello.to == ownID.rawValue {
-            status.hasNoInboundPeer = false
+            status.handshake.hasNoInboundPeer = false
             checkOwnURL()
         }
         guard supersession == nil, certificate?.isForMember(at: [hello.url]) ?? true else {
@@ -168,16 +169,16 @@ package final class PeerDirectory {
             identity: identity, members: rows, removed: removed,
             isSoleInitialMember: (initialMemberCount == 1 || migratedAsSingleNode)
                 && (hasLoadedMemberTable || beganEmpty),
-            beganEmpty: beganEmpty, incarnation: status.incarnation,
-            leadsAsSoleVoter: hasLoadedMemberTable && status.leadsAsSoleVoter
-                && !status.hasLocalCorruption)
+            beganEmpty: beganEmpty, incarnation: status.replica.incarnation,
+            leadsAsSoleVoter: hasLoadedMemberTable && status.raft.leadsAsSoleVoter
+                && !status.corruption.hasLocalCorruption)
     }
 
     /// Whether the peer's data comes from a different migration of the same etcd cluster.
     ///
     /// The incarnations would differ too, but a cluster has no incarnation until its first commit.
     package func isFromOtherMigration(_ hello: PeerHello) -> Bool {
-        let (own, theirs) = (status.migration, hello.history.migration)
+        let (own, theirs) = (status.handshake.migration, hello.history.migration)
         return own != 0 && theirs != 0 && own != theirs
     }
 
@@ -217,7 +218,8 @@ package final class PeerDirectory {
         response.hasParticipated = hasTakenPart
         guard hasLoadedMemberTable else { return response }
         // A new leader's member table may be stale until an entry of its own term is committed.
-        response.mayBeStale = status.leader != ownID || status.appliedTerm != status.term
+        response.mayBeStale =
+            status.raft.leader != ownID || status.published.appliedTerm != status.raft.term
         response.members = rows.map(WireMember.init)
         response.isRemoved = request.memberID != 0 && removed.contains(MemberID(request.memberID))
         return response
@@ -234,7 +236,7 @@ package final class PeerDirectory {
             $0.peerURLs = members.first { $0.member == identity.member }?.peerURLs ?? []
             $0.clusterID = identity.clusterID
             $0.challenge = challenge
-            $0.hasNoLeader = status.leader == nil
+            $0.hasNoLeader = status.raft.leader == nil
         }
     }
 
@@ -260,7 +262,7 @@ package final class PeerDirectory {
                     + "older files lacks what etcd acknowledged later; move its data directory away, and let it rejoin"
             )
         }
-        guard status.isSameIncarnation(hello.history.incarnation) else {
+        guard status.replica.isSameIncarnation(hello.history.incarnation) else {
             return .refuse(
                 .wrongCluster,
                 "member \(id) has data of another cluster incarnation with the same cluster ID: one of the two "
@@ -270,7 +272,7 @@ package final class PeerDirectory {
         let known = urls(of: hello.sender)
         let check = CloneCheck(
             listedURLs: known, connectedFrom: connectedFrom,
-            isOnlyOtherVoter: status.leader == nil && isOnlyOtherVoter(hello.sender))
+            isOnlyOtherVoter: status.raft.leader == nil && isOnlyOtherVoter(hello.sender))
         if let text = check.refusal(of: hello) { return .refuse(.unknownMember, text) }
         let hasNewURL = !known.contains(hello.url) && isCredible(hello)
         let urls = hasNewURL ? known + [hello.url] : known
@@ -284,10 +286,11 @@ package final class PeerDirectory {
                 "its certificate is for none of the hosts at which others reach member \(id): "
                     + urls.joined(separator: ", "))
         }
-        guard PeerFrame.newestFormat(ofVersion: hello.newestVersion) >= status.format else {
+        let format = status.published.format
+        guard PeerFrame.newestFormat(ofVersion: hello.newestVersion) >= format else {
             return .refuse(
                 .versionMismatch,
-                "member \(id) runs a release that cannot read this cluster's format \(status.format): upgrade it, "
+                "member \(id) runs a release that cannot read this cluster's format \(format): upgrade it, "
                     + "or lower the format with \"martlet format\"")
         }
         if hasNewURL { addProvisionalPeer(hello) }
@@ -296,7 +299,8 @@ package final class PeerDirectory {
 
     /// The refusal message if the hello is from a removed member, even if it is addressed to another member; else nil.
     package func removalRefusal(of hello: PeerHello) -> String? {
-        guard hello.channel != .bootstrap, status.isSameIncarnation(hello.history.incarnation),
+        guard hello.channel != .bootstrap,
+            status.replica.isSameIncarnation(hello.history.incarnation),
             !isFromOtherMigration(hello)
         else { return nil }
         return removalText(of: hello.sender)
@@ -334,11 +338,11 @@ package final class PeerDirectory {
     ///   generated one since an upgrade. It then admits only the log channel (Raft messages). An unknown ID may have
     ///   any log, but a known ID at a new URL still needs a recent one, because it may be a stale clone.
     private func isCredible(_ hello: PeerHello) -> Bool {
-        let leader = status.leader
-        let incarnation = status.incarnation
+        let leader = status.raft.leader
+        let incarnation = status.replica.incarnation
         guard leader == nil || leader == hello.sender, !hello.url.isEmpty else { return false }
         let isUpToDate =
-            hello.history.last.isAtLeastAsUpToDate(as: status.last)
+            hello.history.last.isAtLeastAsUpToDate(as: status.raft.last)
             || isOnlyOtherVoter(hello.sender)
         guard incarnation != 0 else {
             return hello.channel == .log && (isUpToDate || urls(of: hello.sender).isEmpty)
@@ -390,12 +394,14 @@ extension HostCertificate {
 extension PeerHistory {
     /// Summarizes the local data for the hello that is sent to peers.
     package init(_ status: SharedStatus) {
-        let last = status.last
+        let last = status.raft.last
         self.init(
-            incarnation: status.incarnation, lastTerm: last.term.rawValue,
+            incarnation: status.replica.incarnation, lastTerm: last.term.rawValue,
             lastIndex: last.index.rawValue)
-        (hasNoInboundPeer, isURLUnconfirmed) = (status.hasNoInboundPeer, status.isURLUnconfirmed)
-        migration = status.migration
+        (hasNoInboundPeer, isURLUnconfirmed) = (
+            status.handshake.hasNoInboundPeer, status.handshake.isURLUnconfirmed
+        )
+        migration = status.handshake.migration
     }
 
     fileprivate var last: EntryID { EntryID(term: Term(lastTerm), index: LogIndex(lastIndex)) }

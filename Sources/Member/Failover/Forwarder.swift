@@ -63,13 +63,13 @@ final class Forwarder: ReplicaPart {
     /// Records the leader's response, and returns what to do with it.
     func receive(_ response: ForwardedResponse) -> ForwardTable.Step? {
         table.receive(
-            response, term: node.term, applied: status.applied,
+            response, term: node.term, applied: status.published.applied,
             heldBytesMax: settings.memory.queuedResponseBytes, now: now)
     }
 
     /// Delivers the held responses whose index is now applied.
     func releaseResponses() {
-        for (response, origin) in table.release(applied: status.applied) {
+        for (response, origin) in table.release(applied: status.published.applied) {
             responder.deliver(response.content, to: origin, dependingOn: response.index)
         }
     }
@@ -135,7 +135,7 @@ final class Forwarder: ReplicaPart {
     }
 
     /// Takes the requests that a fence has proved to have had no effect.
-    func takeFenced() -> [ReplicaRequest] { table.takeFenced(applied: status.applied) }
+    func takeFenced() -> [ReplicaRequest] { table.takeFenced(applied: status.published.applied) }
 
     /// How long to wait for a former leader's response, or for the response to a fence.
     private var lateResponseMilliseconds: UInt64 {

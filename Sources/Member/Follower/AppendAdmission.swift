@@ -52,7 +52,7 @@ final class AppendAdmission: ReplicaPart {
     /// Fetching a snapshot counts as progress unless the disk is full. But if `checkForStall` has already marked this
     /// member as stalled, the mark stays until the snapshot is installed.
     func noteSnapshotOffer(reaching index: LogIndex) {
-        guard !status.isStalled else { return }
+        guard !status.appends.isStalled else { return }
         follower?.noteSnapshotOffer(
             reaching: index, isDiskFull: resources.diskSpace.isLocalDiskFull)
     }
@@ -63,20 +63,21 @@ final class AppendAdmission: ReplicaPart {
     /// A member that still applies entries, however slowly, is not stalled.
     func checkForStall(isLeading: Bool) {
         // Time without a leader does not count: nobody resends the refused entries then, so this member cannot notice
-        // that it has space again. Only the timer is reset; `status.isStalled` keeps its value.
+        // that it has space again. Only the timer is reset; `status.appends.isStalled` keeps its value.
         guard node.leader != nil else { return stallDetector.reset() }
         var isStalled = false
         if isLeading {
             stallDetector.reset()
         } else {
-            let lacksEntries = follower?.lacksEntries(applied: status.applied) ?? false
+            let lacksEntries = follower?.lacksEntries(applied: status.published.applied) ?? false
             isStalled = stallDetector.hasTimedOut(
-                isStalled: integrity.repair.isStalled || lacksEntries, applied: status.applied,
+                isStalled: integrity.repair.isStalled || lacksEntries,
+                applied: status.published.applied,
                 now: now,
                 timeout: 3 * settings.electionTimeoutMilliseconds)
         }
-        guard isStalled != status.isStalled else { return }
-        status.isStalled = isStalled
+        guard isStalled != status.appends.isStalled else { return }
+        status.appends.isStalled = isStalled
         guard isStalled else { return }
         for loop in 0..<settings.loopCount { output.post(.stalled, to: loop) }
     }

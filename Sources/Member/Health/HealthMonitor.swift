@@ -58,7 +58,7 @@ final class HealthMonitor: ReplicaPart {
     }
 
     func note(_ beacon: HealthBeacon, of member: MemberID) {
-        guard status.isSameIncarnation(beacon.incarnation),
+        guard status.replica.isSameIncarnation(beacon.incarnation),
             let index = peers.firstIndex(where: { $0.id == member })
         else { return }
         let time = time
@@ -93,11 +93,11 @@ final class HealthMonitor: ReplicaPart {
         let hasEvidence = peers.contains { $0.freshBeacon(at: time)?.takesClients == true }
         let (state, before) = (assess(hasEvidence: hasEvidence), health)
         let mayDivert = hasEvidence && settings.closesWhenSick
-        status.mayDivert = mayDivert
+        status.assessment.mayDivert = mayDivert
         diversion.update(state, hasEvidence: mayDivert, now: time)
         health = MemberHealth(state: state, turnsClientsAway: diversion.turnsClientsAway)
         if health != before {
-            status.note(health)
+            status.assessment.health = health
             if health.unreadiness != before.unreadiness
                 || health.turnsClientsAway != before.turnsClientsAway
             {
@@ -145,7 +145,7 @@ final class HealthMonitor: ReplicaPart {
         } else if let outage = lag.lastOutage, time.since(outage) < HealthLimits.freshness {
             return
         }
-        lag.update(applied: status.applied, target: leaderApplied, now: time)
+        lag.update(applied: status.published.applied, target: leaderApplied, now: time)
     }
 
     private var diskWait: UInt64 { now.since(saver.saves.oldestRequestedAt ?? now) }
@@ -158,21 +158,21 @@ final class HealthMonitor: ReplicaPart {
         var lacksLeader =
             time.since(leaderContact)
             >= max(HealthLimits.tolerance, election + 3 * settings.heartbeatMilliseconds)
-        var isLagging = lag.isLagging || status.isStalled
+        var isLagging = lag.isLagging || status.appends.isStalled
         #if SIMULATION
             if ServerBug.isolationUnnoticed.isPlanted { lacksLeader = false }
-            if ServerBug.lagUnnoticed.isPlanted { isLagging = status.isStalled }
+            if ServerBug.lagUnnoticed.isPlanted { isLagging = status.appends.isStalled }
         #endif
         if lacksLeader { return .noLeader }
-        if status.hasLocalCorruption { return .corrupt }
+        if status.corruption.hasLocalCorruption { return .corrupt }
         if isOutOfSpace { return .outOfSpace }
-        if status.isStarved { return .starved }
+        if status.threads.isStarved { return .starved }
         if diskWait >= timeout { return .diskStalled }
         if isLagging { return .lagging }
         if status.relay.condition.isUnavailable { return .cannotRelay }
         // Under NOSPACE a member stays ready, as in etcd.
-        if status.isDiskFull { return .diskFull }
-        let awaitsQuorum = !status.isOutOfSpace && !status.leadsAsSoleVoter
+        if status.resources.isDiskFull { return .diskFull }
+        let awaitsQuorum = !status.published.isOutOfSpace && !status.raft.leadsAsSoleVoter
         if awaitsQuorum, time.since(commitProgress.time) >= timeout { return .noCommits }
         return diskWait >= HealthLimits.slowDisk ? .slowDisk : .healthy
     }
@@ -181,7 +181,7 @@ final class HealthMonitor: ReplicaPart {
     ///
     /// Its clients leave while their requests can still complete, so that none fails.
     private var isOutOfSpace: Bool {
-        guard status.isDiskFull, !status.isOutOfSpace, node.role != .leader,
+        guard status.resources.isDiskFull, !status.published.isOutOfSpace, node.role != .leader,
             !resources.diskSpace.isFull(node.leader ?? node.id) || health.state == .outOfSpace
         else { return false }
         return health.state == .outOfSpace
@@ -199,13 +199,13 @@ final class HealthMonitor: ReplicaPart {
         var beacon = HealthBeacon(
             state: health.state,
             takesClients: health == MemberHealth() && delay <= HealthLimits.freshness
-                && hasCaughtUp && !status.refusesAsLearner,
-            incarnation: status.incarnation, applied: lastBeacon.content.applied,
+                && hasCaughtUp && !status.raft.refusesAsLearner,
+            incarnation: status.replica.incarnation, applied: lastBeacon.content.applied,
             heard: peers.filter { $0.isHeard(at: time) }.map(\.id), reached: reached,
             voting: settings.voting, failureDomain: settings.failureDomain)
         guard beacon != lastBeacon.content || now.since(lastBeacon.time) >= HealthLimits.beacon
         else { return }
-        beacon.applied = status.applied
+        beacon.applied = status.published.applied
         lastBeacon = (beacon, now)
         for peer in peers { output.send(beacon, to: peer.id) }
     }

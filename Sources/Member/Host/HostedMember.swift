@@ -41,7 +41,7 @@ package final class HostedMember: @unchecked Sendable {
         self.inbox = inbox
         self.checkpoints = checkpoints
         // Peers compare incarnations to decide whose messages to accept.
-        inbox.status.incarnation = store.incarnation
+        inbox.status.replica.incarnation = store.incarnation
         replica = Replica(
             settings: settings, node: try store.restore(settings, preVote: preVote),
             log: store.log, pages: store.pages,

@@ -41,7 +41,7 @@ extension Replica {
             hasQuotaCounts: pages.tipState.header.hasQuotaCounts,
             sendHeartbeats: { [unowned self] in sendHeartbeats() })
         if let carriedState { executor.resume(with: carriedState) }
-        executor.leases.committedIndex = status.applied
+        executor.leases.committedIndex = status.published.applied
         executor.writtenBytes = { [pages] in pages.pendingBytes }
         executor.allowance.clock = { [unowned self] in output.processorMilliseconds }
         executor.allowance.elapsedClock = { [unowned self] in output.turnMilliseconds.total }
@@ -54,7 +54,7 @@ extension Replica {
         executor.leases.use(status.sharedLeases)
         executor.relay = settings.standbySource.isEmpty ? nil : status.relay
         leadership?.tip = Tip(connection: connection, executor: executor, stamps: stamps)
-        status.alarmKinds = executor.alarmRegistry.kinds
+        status.published.alarmKinds = executor.alarmRegistry.kinds
         // A full disk raised the alarm earlier; check again, because there may be space now.
         if try executor.alarmRegistry.isRaisedByDisk() {
             background.diskChanged(isFull: resources.diskSpace.isFull)

@@ -25,7 +25,7 @@ extension Replica {
         publishSelf()
         transfer.endIfOverdue()
         transfer.announceCandidacy()
-        guard tip != nil, !status.leadsAsSoleVoter || !node.membership.learners.isEmpty,
+        guard tip != nil, !status.raft.leadsAsSoleVoter || !node.membership.learners.isEmpty,
             transfer.takeDueCheck()
         else { return }
         if saver.isDiskBehind() {

@@ -100,7 +100,7 @@ final class TipWriter: ReplicaPart {
     func hasCurrentSchema(_ connection: Connection) throws(StorageError) -> Bool {
         guard try upgradesSchema ? Schema.isCurrent(on: connection) : Schema.exists(on: connection)
         else { return false }
-        if status.incarnation != 0 { return true }
+        if status.replica.incarnation != 0 { return true }
         return try MetaTable(connection: connection).value(.incarnation) != nil
     }
 

@@ -68,7 +68,7 @@ final class TransferCoordinator: ReplicaPart {
         }
         // Without writes, only the last save shows that a disk is too slow to persist a vote in time.
         let hasSlowDisk = saver.latencyMilliseconds > settings.electionTimeoutMilliseconds / 2
-        status.candidacy = Candidacy(
+        status.transfer.candidacy = Candidacy(
             priority: settings.leaderPriority,
             isUnfit: hasSlowDisk || status.health != MemberHealth() || settings.voting == .never,
             unreachedCount: UInt8(clamping: unreached), voting: settings.voting)
@@ -114,7 +114,7 @@ final class TransferCoordinator: ReplicaPart {
         to target: MemberID, for callers: [LeadershipTransfers.Caller] = [], reason: String,
         cause: TransferCause = .request
     ) -> Input {
-        status.transferCause = cause
+        status.transfer.transferCause = cause
         transfers.begin(now: now, for: callers)
         output.report(.transferringLeadership(to: target, reason: reason))
         return .transferLeadership(to: target)

@@ -49,7 +49,7 @@ final class MemberTracker: ReplicaPart {
         if endsSingleNode || published.hasMoved(in: rows) { try saver.saveCommit() }
         let isRemoved = published.update(rows, removed: removed, declared: declared)
         published.supporters = supporters
-        status.desiredSize = declared.count
+        status.members.desiredSize = declared.count
         output.report(.membersChanged(rows, removed: removed))
         if isRemoved { output.report(.removed) }
     }
@@ -72,7 +72,7 @@ final class MemberTracker: ReplicaPart {
     /// Members that lost their disks while the rest were down can bootstrap the cluster again, with the same ID.
     /// Without this check, Raft would merge the two clusters and discard the data of the one with the lower term.
     func isSameIncarnation(_ member: MemberID, _ incarnation: UInt64) -> Bool {
-        if status.isSameIncarnation(incarnation) { return true }
+        if status.replica.isSameIncarnation(incarnation) { return true }
         if published.note(otherIncarnation: member) {
             output.report(.otherIncarnation(of: member))
         }
@@ -97,7 +97,7 @@ final class MemberTracker: ReplicaPart {
 
     /// Chooses a caught-up learner: one that was added as a future voter, or any if automatic promotion is on.
     func learnerToPromote(where isEligible: (MemberID) -> Bool) -> MemberID? {
-        let promotesAll = settings.promotesLearners || status.learnersServe
+        let promotesAll = settings.promotesLearners || status.raft.learnersServe
         let ready = published.rows.filter { row in
             (row.role == .joining || row.isLearner && promotesAll) && isReadyToVote(row)
                 && isEligible(row.member)

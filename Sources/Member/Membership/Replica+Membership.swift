@@ -13,19 +13,19 @@ extension Replica {
     func publishRecoveredState() throws(StorageError) {
         publisher.adoptCommittedRevision()
         publisher.publishStatus()
-        status.committed = node.commit
-        status.isLearner = node.membership.learners.contains(node.id)
+        status.raft.committed = node.commit
+        status.raft.isLearner = node.membership.learners.contains(node.id)
         try members.reload()
     }
 
     /// Handles a change of Raft's configuration, committed or not.
     func noteMembership(_ membership: Membership) {
         resources.keepOnly(membership.members)
-        status.isLearner = membership.learners.contains(node.id)
+        status.raft.isLearner = membership.learners.contains(node.id)
         regression.keepOnly(membership.members)
-        if status.leadsAsSoleVoter, membership.voters != [node.id] {
+        if status.raft.leadsAsSoleVoter, membership.voters != [node.id] {
             tip?.executor.leases.unshareAll()
-            status.leadsAsSoleVoter = false
+            status.raft.leadsAsSoleVoter = false
         }
     }
 

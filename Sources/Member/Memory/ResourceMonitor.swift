@@ -74,7 +74,9 @@ final class ResourceMonitor: ReplicaPart {
     /// Checks whether this member has a long read that bulk work would endanger, which its messages then announce.
     func checkReaders() {
         let hasReader = pages.hasLongReader && pages.overlayBytes >= settings.memory.yieldBytes
-        if status.hasLongReader != hasReader { status.hasLongReader = hasReader }
+        if status.resources.hasLongReader != hasReader {
+            status.resources.hasLongReader = hasReader
+        }
         readers.update(hasLocalReader: hasReader, now: now)
     }
 
@@ -86,7 +88,8 @@ final class ResourceMonitor: ReplicaPart {
             readers.yields && !executor.hasQuotaAlarm
             && !(isCompacting && executor.hasFullPrefix(at: now))
             && !diskSpace.isFull
-            && status.bytesInUse <= settings.executor.quotaBytes.map(QuotaThresholds.low) ?? .max
+            && status.published.bytesInUse <= settings.executor.quotaBytes.map(QuotaThresholds.low)
+                ?? .max
         if yields, executor.compacted > noticedCompaction ?? .max {
             output.report(.compactionPaused(revision: executor.compacted))
         }
@@ -101,9 +104,9 @@ final class ResourceMonitor: ReplicaPart {
     /// Warns if the database has just come near its quota; returns whether it has.
     func reportIfNearQuota() -> Bool {
         guard let quota = settings.executor.quotaBytes,
-            quotaMonitor.crossesWarningThreshold(quota, bytesInUse: status.bytesInUse)
+            quotaMonitor.crossesWarningThreshold(quota, bytesInUse: status.published.bytesInUse)
         else { return false }
-        output.report(.quotaNear(bytesInUse: status.bytesInUse, quota: quota))
+        output.report(.quotaNear(bytesInUse: status.published.bytesInUse, quota: quota))
         return true
     }
 
@@ -112,9 +115,10 @@ final class ResourceMonitor: ReplicaPart {
     /// - Returns: whether that decision, `diskSpace.isFull`, has changed.
     func checkDiskSpace(leadingSince: Tick?) throws(StorageError) -> Bool {
         try diskSpace.check(now: now, pages: pages, log: log)
-        status.capacity = MemberCapacity(settings.memory, freeDiskBytes: diskSpace.spareBytes)
-        if status.isDiskFull != diskSpace.isLocalDiskFull {
-            status.isDiskFull = diskSpace.isLocalDiskFull
+        status.resources.capacity = MemberCapacity(
+            settings.memory, freeDiskBytes: diskSpace.spareBytes)
+        if status.resources.isDiskFull != diskSpace.isLocalDiskFull {
+            status.resources.isDiskFull = diskSpace.isLocalDiskFull
             output.report(.diskFull(diskSpace.isLocalDiskFull))
         }
         return diskSpace.decide(by: node.membership.voters) {

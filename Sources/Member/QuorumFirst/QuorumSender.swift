@@ -93,7 +93,8 @@ final class QuorumSender: ReplicaPart {
         else { return false }
         responder.checkResponse(dependingOn: batch.index)
         delayedResponses.add(
-            ForwardedResponse(sequence: sequence, index: status.applied, content: .message(bytes)),
+            ForwardedResponse(
+                sequence: sequence, index: status.published.applied, content: .message(bytes)),
             to: member, now: now)
         return true
     }

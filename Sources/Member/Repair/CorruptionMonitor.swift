@@ -21,8 +21,8 @@ final class CorruptionMonitor: ReplicaPart {
     func noteCorruption(_ more: Corruption, because error: StorageError) {
         let isProven = if case .unreadablePage = error { false } else { true }
         guard repair.add(more, isProven: isProven, now: now) else { return }
-        status.hasLocalCorruption = true
-        status.readErrors = repair.readErrors(at: now)
+        status.corruption.hasLocalCorruption = true
+        status.corruption.readErrors = repair.readErrors(at: now)
         output.report(.corrupt(error))
     }
 
@@ -33,7 +33,7 @@ final class CorruptionMonitor: ReplicaPart {
         }
         // A stalled member without corruption is about to restart and replay its log, and no snapshot may precede that.
         if !repair.isStalled || repair.corruption != nil {
-            status.readErrors = repair.readErrors(at: now)
+            status.corruption.readErrors = repair.readErrors(at: now)
         }
     }
 
@@ -59,7 +59,7 @@ final class CorruptionMonitor: ReplicaPart {
         // Collect earlier read failures first, or they would later mark the repaired pages as corrupt again.
         checkForCorruption()
         guard repair.markRepaired(pages, remaining: remaining) else { return false }
-        status.hasLocalCorruption = false
+        status.corruption.hasLocalCorruption = false
         return true
     }
 
@@ -105,7 +105,7 @@ final class CorruptionMonitor: ReplicaPart {
         #if SIMULATION
             if PeerBug.otherHistoryOverwritten.isPlanted { return false }
         #endif
-        if status.incarnation != 0 { return true }
+        if status.replica.incarnation != 0 { return true }
         // The incarnation is also unknown if its page could not be read at the start.
         return try HistoryMark(of: pages, areReadErrorsPermanent: true) != nil
     }

@@ -20,7 +20,7 @@ final class RegressionMonitor: ReplicaPart {
             let found = regression.check(
                 member, endsAt: lastIndex, committed: EntryID(term: node.term, index: node.commit))
         else { return }
-        status.note(lost: regression.lost)
+        status.regression.note(lost: regression.lost)
         output.report(
             .logWentBackwards(member: member, acknowledged: found.through.index, last: lastIndex))
     }
@@ -43,7 +43,7 @@ final class RegressionMonitor: ReplicaPart {
             else { break }
             let entry = EntryID(term: message.term, index: match)
             if regression.note(entry, acknowledgedBy: message.from) {
-                status.note(lost: regression.lost)
+                status.regression.note(lost: regression.lost)
             }
         case .preVoteRequest, .voteRequest, .preVoteAnswer, .voteAnswer:
             return regression.allows(message.body, ownLast: node.last)
@@ -55,6 +55,6 @@ final class RegressionMonitor: ReplicaPart {
     /// Forgets the members that were removed.
     func keepOnly(_ members: [MemberID]) {
         regression.keep(only: members)
-        status.note(lost: regression.lost)
+        status.regression.note(lost: regression.lost)
     }
 }

@@ -1,6 +1,6 @@
 // ClusterDiskSpace.swift: decides whether the disks needed to commit entries have free space.
 // Belongs here: that decision. Never here: measuring this disk (DiskSpaceMonitor.swift), refusing requests (Executor),
-// the alarm (BackgroundWork). A batch gets the decision at its start; `SharedStatus` shows only the local disk.
+// the alarm (BackgroundWork). A batch gets the decision at its start; `ResourceStatus` shows only the local disk.
 // Source: Troubleshooting.md, "Disk full".
 
 internal import Etcd

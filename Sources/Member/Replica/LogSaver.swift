@@ -11,7 +11,7 @@ final class LogSaver: ReplicaPart {
     let context: ReplicaContext
     /// Unfinished log saves, and the messages that wait for them.
     private(set) var saves = PendingSaves() {
-        didSet { status.oldestSave = saves.oldestRequestedAt }
+        didSet { status.saves.oldestSave = saves.oldestRequestedAt }
     }
     private var lastSaveMilliseconds: UInt64 = 0
     /// How long the last finished save took, or the oldest unfinished one has taken, whichever is longer.

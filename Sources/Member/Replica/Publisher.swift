@@ -32,19 +32,22 @@ final class Publisher: ReplicaPart {
 
     func publishPages(through last: EntryID) {
         pages.publish(through: last.index.rawValue, term: last.term.rawValue)
-        status.committed = node.commit
+        status.raft.committed = node.commit
         publishStatus()
-        for loop in status.takePublishWaiters(publication.loops) {
+        for loop in status.waiters.takePublishWaiters(publication.loops) {
             output.post(.published, to: loop)
         }
     }
 
     /// Shares the published state with other threads through `status`.
     func publishStatus() {
-        let format = status.format
-        status.publish(pages.committedState, freePages: pages.statistics().freePages)
-        guard status.format != format else { return }
-        output.report(.format(status.format, isAccepted: status.format <= status.acceptedFormat))
+        let format = status.published.format
+        status.published.publish(pages.committedState, freePages: pages.statistics().freePages)
+        guard status.published.format != format else { return }
+        output.report(
+            .format(
+                status.published.format,
+                isAccepted: status.published.format <= status.replica.acceptedFormat))
     }
 
     /// Adopts the revision of the committed state, without events.

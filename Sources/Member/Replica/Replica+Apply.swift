@@ -27,7 +27,7 @@ extension Replica {
         guard !integrity.repair.isStalled else { return }
         if ownStart < range.upperBound { publishOwn(through: range.upperBound.previous) }
         // Read the incarnation until it is known: a new cluster has none before its first leader's batch commits.
-        if status.incarnation == 0 { status.incarnation = try store.incarnation() }
+        if status.replica.incarnation == 0 { status.replica.incarnation = try store.incarnation() }
         settleOrphans(by: range)
         forwarder.settle(by: range).forEach(resend)
         resendFenced()
@@ -93,11 +93,11 @@ extension Replica {
     ///
     /// In a new store that entry may commit before the tables exist, hence the check of the page count.
     private func enableLocalReads() {
-        guard !status.leadsAsSoleVoter, node.membership.voters == [node.id],
+        guard !status.raft.leadsAsSoleVoter, node.membership.voters == [node.id],
             node.commit >= node.membershipIndex, pages.committedState.pageCount > 0
         else { return }
         publisher.adoptCommittedRevision()
-        status.leadsAsSoleVoter = true
+        status.raft.leadsAsSoleVoter = true
     }
 
     /// Completes a committed batch: updates statistics, reports expiries, starts lease TTLs and sends responses.

@@ -11,7 +11,7 @@ internal import Storage
 extension Replica {
     /// Whether the limit on uncommitted batches allows another batch.
     var canStartBatch: Bool {
-        pipeline.canStartBatch(isSoleVoter: status.leadsAsSoleVoter, now: now)
+        pipeline.canStartBatch(isSoleVoter: status.raft.leadsAsSoleVoter, now: now)
     }
 
     /// Whether the next batch must wait for checkpoints to catch up, or for a reader to release pages.
@@ -44,7 +44,7 @@ extension Replica {
                 isIsolated
                 ? DueWork()
                 : background.takeDue(
-                    now: now, executor: tip.executor, bytesInUse: status.bytesInUse,
+                    now: now, executor: tip.executor, bytesInUse: status.published.bytesInUse,
                     isLogSpaceLow: DiskSpaceMonitor.isLow(logSpace))
             guard !chunk.isEmpty || !due.isEmpty || needsStampBatch(on: tip) else { return }
             pipeline.begin(now: now)
@@ -114,7 +114,7 @@ extension Replica {
     ) throws(StorageError) {
         let executor = tip.executor
         executor.beginBatch(
-            now: now, term: node.term, bytesInUse: status.bytesInUse,
+            now: now, term: node.term, bytesInUse: status.published.bytesInUse,
             isDiskFull: resources.diskSpace.isFull, recordsEvents: publisher.isWatched,
             logIndex: node.last.index.next, budget: resources.capacity.budget)
         var responses: [ProposedBatch.Response] = []
@@ -171,7 +171,7 @@ extension Replica {
         if background.takeFreelistOrderingRequest() {
             try pages.orderFreelist(count: SpaceReclamation.orderedPages, beneath: tip.connection)
         }
-        if status.leadsAsSoleVoter, !pages.hasPendingChanges { return nil }
+        if status.raft.leadsAsSoleVoter, !pages.hasPendingChanges { return nil }
         return try writer.encode(batchOf: executor, leadingSince: leadership?.since)
     }
 
@@ -269,7 +269,7 @@ extension Replica {
                 }
             }
         #endif
-        status.leases = executor.leases.count
+        status.replica.leases = executor.leases.count
         sender.holdSpareAppends(in: &effects, of: pipeline)
         try perform(effects)
         return true

@@ -16,8 +16,8 @@ extension Replica {
     func perform(_ effects: Effects) throws(StorageError) {
         for message in effects.sendNow { sender.send(message) }
         try saver.persist(effects)
-        status.term = node.term
-        status.note(last: node.last)
+        status.raft.term = node.term
+        status.raft.note(last: node.last)
         if let change = effects.leadership { try handleLeadershipChange(change) }
         if let membership = effects.membership { noteMembership(membership) }
         if let committed = effects.committed { try publish(committed) }
@@ -96,7 +96,7 @@ extension Replica {
         forwarder.redirectToNewLeader().forEach(requeue)
         switch change {
         case .becameLeader(let term):
-            status.leader = node.id
+            status.raft.leader = node.id
             leadership = Leadership(termStart: node.last.index, since: now)
             admission.stopFollowing()
             // Send now, so that the followers and the local log writer persist the term's first entry while this member
@@ -114,11 +114,11 @@ extension Replica {
     }
 
     private func note(_ leader: MemberID?, in term: Term) {
-        if leader == nil, status.leader != nil { status.leaderLostAt = now }
-        status.leader = leader
-        status.leadsAsSoleVoter = false
+        if leader == nil, status.raft.leader != nil { status.raft.leaderLostAt = now }
+        status.raft.leader = leader
+        status.raft.leadsAsSoleVoter = false
         forwarder.resume()
-        output.report(.leaderChanged(term: term, leader: status.leader))
+        output.report(.leaderChanged(term: term, leader: status.raft.leader))
     }
 
     /// Immediately sends heartbeats, along with the messages already queued for peers.
@@ -151,7 +151,7 @@ extension Replica {
 
     /// Discards the tip; uncommitted batches become orphans, which wait for the next leader to commit or replace them.
     private func stepDown() {
-        status.leadsAsSoleVoter = false
+        status.raft.leadsAsSoleVoter = false
         #if SIMULATION
             if ServerBug.deposedEndsLeases.isPlanted, let leases = tip?.executor.leases {
                 let next = now.advanced(milliseconds: settings.electionTimeoutMilliseconds)

@@ -8,7 +8,7 @@ internal import Storage
 extension Replica {
     /// Traps if an invariant that must hold between turns is violated.
     func checkInvariants() {
-        let published = status.applied
+        let published = status.published.applied
         let tip = pages.tipState.logIndex
         precondition(
             published <= node.commit,

@@ -104,7 +104,9 @@ extension Replica {
         guard let executor = tip?.executor else { return retry(origin) }
         guard let lease = renew(id, for: origin) else { return }
         // On a sole voter, share a committed lease with the event loops, so that they can renew it without the replica.
-        if status.leadsAsSoleVoter, lease.entry <= status.applied { executor.leases.share(lease) }
+        if status.raft.leadsAsSoleVoter, lease.entry <= status.published.applied {
+            executor.leases.share(lease)
+        }
         responder.deliver(
             .message(keepAliveResponse(id, ttl: lease.timeToLive, to: origin)), to: origin)
     }
@@ -187,16 +189,16 @@ extension Replica {
     ) {
         let entry = entry ?? pipeline.indexes?.upperBound ?? .zero
         // A new leader cannot confirm its leadership before its first commit.
-        let awaitsCommit = entry > status.applied || !hasCommittedInTerm
+        let awaitsCommit = entry > status.published.applied || !hasCommittedInTerm
         let responses = awaitsCommit ? responses.filter(admitDependent) : responses
-        guard status.leadsAsSoleVoter || isConfirmed else {
+        guard status.raft.leadsAsSoleVoter || isConfirmed else {
             for respond in responses {
-                status.countRead()
+                status.requests.countRead()
                 reads.add(.response(respond, after: entry))
             }
             return
         }
-        if entry > status.applied, pipeline.hold(responses, until: entry) { return }
+        if entry > status.published.applied, pipeline.hold(responses, until: entry) { return }
         for respond in responses { post(respond, dependingOn: entry) }
     }
 

@@ -12,7 +12,9 @@ extension Replica {
         reads.expireRounds(now: now)
         if reads.takePeerWaitTimeout(now: now) { try step(.hurryReads) }
         guard node.leader != nil else { return }
-        guard let context = reads.beginRound(begun: status.readsBegun, now: now) else { return }
+        guard let context = reads.beginRound(begun: status.requests.readsBegun, now: now) else {
+            return
+        }
         let mayWait = tip != nil && reads.mayWaitForPeerRequests(now: now)
         if mayWait { reads.waitForPeerRequests(now: now) }
         var effects = raft.step(.readIndex(context, mayWait: mayWait))
@@ -23,7 +25,8 @@ extension Replica {
     func noteReads(_ effects: Effects) {
         for read in effects.readStates {
             sender.noteReadConfirmed()
-            reads.resolve(read.context, index: read.index, begun: status.readsBegun, now: now)
+            reads.resolve(
+                read.context, index: read.index, begun: status.requests.readsBegun, now: now)
         }
         for context in effects.readsFailed {
             reads.failed(context, pause: now.advanced(milliseconds: settings.tickMilliseconds))
@@ -32,7 +35,7 @@ extension Replica {
     }
 
     func releaseReads() {
-        for waiter in reads.release(applied: status.applied) {
+        for waiter in reads.release(applied: status.published.applied) {
             switch waiter {
             case .response(let response, let index): post(response, dependingOn: index)
             case .reader(.call(let ticket)): output.post(.readable(ticket), to: Int(ticket.loop))

@@ -71,7 +71,7 @@ extension Replica {
             (requests, responses) = ([], [])
         }
         output.report(.requestFailed(error))
-        status.countFailedProposals(requests.count)
+        status.requests.countFailedProposals(requests.count)
         integrity.checkForCorruption()
         let reason: RPCStatus =
             switch (error, responses.last?.content) {
@@ -99,7 +99,7 @@ extension Replica {
             case .outcome(.failure(let refusal)) = response.content,
             [EtcdError.requestTooLarge.status, EtcdError.leaderChanged.status].contains(refusal)
         else { return requests }
-        status.countFailedProposals(1)
+        status.requests.countFailedProposals(1)
         responder.deliver(.failure(refusal), to: response.origin)
         return requests.dropLast()
     }
@@ -114,7 +114,7 @@ extension Replica {
         // Run the background work now, in its own batch; sharing one with requests could make it fail every time.
         guard !due.isEmpty, let tip else { return }
         let due = background.takeDue(
-            now: now, executor: tip.executor, bytesInUse: status.bytesInUse,
+            now: now, executor: tip.executor, bytesInUse: status.published.bytesInUse,
             isLogSpaceLow: DiskSpaceMonitor.isLow(log.space))
         try runBatch([], due, on: tip)
     }

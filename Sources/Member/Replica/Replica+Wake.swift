@@ -55,7 +55,7 @@ extension Replica {
         wake.add(reads.peerWaitDeadline)
         wake.add(pipeline.pause.nextWake(now: now))
         // Coalesced writes do not wake the replica, so wake when the next batch may begin.
-        if !status.leadsAsSoleVoter, !canStartBatch { wake.add(pipeline.nextExtraBatchAt) }
+        if !status.raft.leadsAsSoleVoter, !canStartBatch { wake.add(pipeline.nextExtraBatchAt) }
         if isSingleNode { wake.add(reads.nextRetry) }
         // Overdue background work must have been blocked in the last turn, so retry after a tick instead of spinning.
         wake.add(nextBackgroundWork(of: tip.executor).map { $0 > now ? $0 : soon })
@@ -91,10 +91,10 @@ extension Replica {
         if tip == nil ? !forwarder.table.maySend(now: now) : !canStartBatch {
             // A sole voter may have no ticks to wake it, so keepalives must do so. Otherwise they would wait until a
             // slow disk finishes its write, and their leases could expire.
-            return status.leadsAsSoleVoter ? .writes : .everything
+            return status.raft.leadsAsSoleVoter ? .writes : .everything
         }
         if reads.isAtRoundLimit { return .reads(until: .max) }
-        if reads.coalescer.delays(begun: status.readsBegun, now: now) {
+        if reads.coalescer.delays(begun: status.requests.readsBegun, now: now) {
             return .reads(until: reads.coalescer.target)
         }
         return .nothing
@@ -106,7 +106,7 @@ extension Replica {
     /// until a follower's response or the next heartbeat wakes the replica.
     package var awaitsSaves: Bool {
         // A sole voter has no heartbeats that would wake it later.
-        status.leadsAsSoleVoter || saver.saves.holdsMessages || hasDeferredEntryReads
+        status.raft.leadsAsSoleVoter || saver.saves.holdsMessages || hasDeferredEntryReads
             || saver.saves.isFull
             || node.awaitsSave
     }

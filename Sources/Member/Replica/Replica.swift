@@ -96,10 +96,10 @@ package final class Replica: ReplicaPart {
         raft = RaftDriver(context)
         reads = ReadRequests(seed: settings.seed)
         background = BackgroundWork(settings: settings)
-        status.capacity = MemberCapacity(settings.memory, freeDiskBytes: nil)
-        status.note(last: node.last)
-        status.acceptedFormat = settings.executor.acceptedFormat
-        status.learnersServe = settings.hasAutomaticMembership || settings.voting != .fixed
+        status.resources.capacity = MemberCapacity(settings.memory, freeDiskBytes: nil)
+        status.raft.note(last: node.last)
+        status.replica.acceptedFormat = settings.executor.acceptedFormat
+        status.raft.learnersServe = settings.hasAutomaticMembership || settings.voting != .fixed
         // Send heartbeats during slow work, on followers too: a leader that does not hear from a quorum steps down.
         pages.whileLoading = { [weak self] in self?.sendHeartbeats() }
         pages.whileBusy = { [weak self] in self?.checkTurnDuration() }
@@ -254,7 +254,8 @@ package final class Replica: ReplicaPart {
             try requestReadIndex()
         }
         if failure == nil { checkInvariants() }
-        status.pendingProposals = backlog.callCount + forwarder.table.count + pipeline.callCount
+        status.replica.pendingProposals =
+            backlog.callCount + forwarder.table.count + pipeline.callCount
     }
 
     /// Updates the time before any input is processed.
@@ -358,7 +359,7 @@ package final class Replica: ReplicaPart {
     private func stop(_ error: StorageError) {
         guard failure == nil else { return }
         failure = error
-        status.noteFailure(of: node.id, now: now)
+        status.raft.noteFailure(of: node.id, now: now)
         output.report(.stopped(error))
         for response in pipeline.takeResponses() {
             // The outcome is unknown: only this member stops, and the other members may still commit the batch.

@@ -59,7 +59,7 @@ extension ReplicaPart {
     var requestDeadline: Tick { now.advanced(milliseconds: settings.requestTimeoutMilliseconds) }
 
     /// Whether this member leads a cluster that has no other voters or learners.
-    var leadsAlone: Bool { status.leadsAsSoleVoter && node.membership.learners.isEmpty }
+    var leadsAlone: Bool { status.raft.leadsAsSoleVoter && node.membership.learners.isEmpty }
 }
 
 /// The one part that advances the Raft node and the time.

@@ -63,7 +63,7 @@ package final class ReplicaInbox: @unchecked Sendable {
         unlockAndWake(
             unless: coalescing.delays(
                 isForReadsOnly: isForReadsOnly, isForLogOnly: isForLogOnly,
-                readsBegun: status.readsBegun))
+                readsBegun: status.requests.readsBegun))
     }
 
     /// Adds a peer's message, or drops it if too many bytes are waiting; Raft resends it.
@@ -124,7 +124,7 @@ package final class ReplicaInbox: @unchecked Sendable {
             || requests.contains {
                 !coalescing.delays(
                     isForReadsOnly: $0.isReadIndex, isForLogOnly: $0.body.kind.isLogged,
-                    readsBegun: status.readsBegun)
+                    readsBegun: status.requests.readsBegun)
             }
         return isTurnPending
     }

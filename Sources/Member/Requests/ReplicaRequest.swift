@@ -153,8 +153,8 @@ package enum LoopMessage: Sendable {
     case events(EventBatch)
     /// Events up to this revision were not posted, so the loop must read them from the store.
     case skipped(through: Int64)
-    /// A state was published after this loop called `SharedStatus.notifyOnNextPublish`.
+    /// A state was published after this loop called `PublishWaiters.notifyOnNextPublish`.
     case published
-    /// This member has stopped making progress (`SharedStatus.isStalled`).
+    /// This member has stopped making progress (`AppendStatus.isStalled`).
     case stalled
 }

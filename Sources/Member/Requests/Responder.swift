@@ -42,7 +42,8 @@ final class Responder: ReplicaPart {
         case .member(let member, let sequence):
             output.respond(
                 ForwardedResponse(
-                    sequence: sequence, index: status.applied, content: outcome, sent: senderState),
+                    sequence: sequence, index: status.published.applied, content: outcome,
+                    sent: senderState),
                 to: member)
         case .joiner(let number): output.respond(outcome, toJoiner: number)
         case .sourceFollower(let number): standbyCommandEnded?(number, outcome)
@@ -104,7 +105,7 @@ final class Responder: ReplicaPart {
     ///
     /// A sole voter cannot be deposed, so it keeps nothing. A forwarded request is retried by the member that sent it.
     func keepForRetry(_ request: ReplicaRequest) {
-        guard !status.leadsAsSoleVoter, case .call(let ticket) = request.origin else { return }
+        guard !status.raft.leadsAsSoleVoter, case .call(let ticket) = request.origin else { return }
         retryableCalls[ticket] = request
     }
 

@@ -30,7 +30,7 @@ package final class SnapshotFetch {
 
     private let pages: PageStore
     private let log: LogStore
-    private let status: SharedStatus
+    private let status: CorruptionStatus
     private let disk: any Disk
     private let directory: String
     private let notify: (ReplicaNotification) -> Void
@@ -47,7 +47,7 @@ package final class SnapshotFetch {
     ///   - notify: reports repairs, fatal errors and outdated snapshots to the replica.
     package init(
         _ corruption: Corruption?, of pages: PageStore, _ log: LogStore, disk: any Disk,
-        directory: String, status: SharedStatus,
+        directory: String, status: CorruptionStatus,
         notify: @escaping (ReplicaNotification) -> Void
     ) {
         (self.corruption, self.pages, self.log, self.status) = (corruption, pages, log, status)

@@ -203,8 +203,10 @@ final class ArchiveThread: @unchecked Sendable {
 
     /// Reads the archive record, or returns the cached one on failure; the replica reports any corruption.
     private func readRecord() -> ArchiveRecord {
-        let hash = inbox.status.databaseHash
-        guard hash != record.hash, inbox.status.incarnation != 0 else { return record.value }
+        let hash = inbox.status.published.databaseHash
+        guard hash != record.hash, inbox.status.replica.incarnation != 0 else {
+            return record.value
+        }
         do throws(StorageError) {
             record.value = try reader.read { (keys, _) throws(StorageError) in
                 try ArchiveRecord(storedOn: keys.connection)
@@ -219,7 +221,7 @@ final class ArchiveThread: @unchecked Sendable {
 
     /// Proposes this member's archive location and chain, periodically, until the cluster has recorded them.
     private func register(_ archiver: Archiver) {
-        let (now, leader) = (MonotonicClock.now, inbox.status.leader)
+        let (now, leader) = (MonotonicClock.now, inbox.status.raft.leader)
         guard let body = archiver.registration(replacing: readRecord()),
             body != lastRegistration?.body || now >= lastRegistration?.retryAt ?? now,
             // A leader of an older release would refuse the request, at the cost of a log entry each time.
@@ -231,8 +233,10 @@ final class ArchiveThread: @unchecked Sendable {
 
     /// Submits a request that makes an idle leader check its clock; a busy leader checks it with each batch.
     private func checkClockIfDue() {
-        guard inbox.status.leader == member, inbox.status.incarnation != 0 else { return }
-        let (reading, term) = (clocks.read(), inbox.status.term.rawValue)
+        guard inbox.status.raft.leader == member, inbox.status.replica.incarnation != 0 else {
+            return
+        }
+        let (reading, term) = (clocks.read(), inbox.status.raft.term.rawValue)
         let isDue = clockWatch.isCheckDue(reading, term: term) { [reader] in
             do throws(StorageError) {
                 return try reader.read { (keys, _) throws(StorageError) in
@@ -258,8 +262,9 @@ final class ArchiveThread: @unchecked Sendable {
         let status = inbox.status
         metrics.monitor.withLock {
             $0.noteIdle(
-                record: record, leader: status.leader,
-                state: (status.databaseHash, status.revision), now: MonotonicClock.now)
+                record: record, leader: status.raft.leader,
+                state: (status.published.databaseHash, status.published.revision),
+                now: MonotonicClock.now)
         }
     }
 

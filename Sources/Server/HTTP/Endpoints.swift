@@ -228,7 +228,7 @@ final class Endpoints: HTTPHandler {
     private func checkHealth(
         excluded: [String], isLocal: Bool, _ report: @escaping (String?) -> Void
     ) {
-        let kinds = router.context.status.alarmKinds
+        let kinds = router.context.status.published.alarmKinds
         for kind in [AlarmType.noSpace, .corrupt] where !excluded.contains(kind.name) {
             // A restart of this member would not clear an alarm of its source.
             let isOnSource = !isLocal && router.context.status.relay.condition.hasSourceAlarm(kind)
@@ -236,9 +236,11 @@ final class Endpoints: HTTPHandler {
                 return report("ALARM \(kind.name)")
             }
         }
-        if !isLocal, router.context.status.leader == nil { return report("RAFT NO LEADER") }
+        if !isLocal, router.context.status.raft.leader == nil { return report("RAFT NO LEADER") }
         // The alarm is missing if raising it needs a corrupt page. A liveness probe must not interrupt a repair.
-        if !isLocal, router.context.status.hasLocalCorruption, !excluded.contains("CORRUPT") {
+        if !isLocal, router.context.status.corruption.hasLocalCorruption,
+            !excluded.contains("CORRUPT")
+        {
             return report("the database is corrupt or unreadable")
         }
         router.probeRead(linearizable: !isLocal, isLiveness: isLocal) { error in
@@ -303,10 +305,10 @@ final class Endpoints: HTTPHandler {
         switch name {
         case "data_corruption":
             let isCorrupt =
-                router.context.status.isCorrupt
+                router.context.status.published.isCorrupt
                 || router.context.status.relay.condition.hasSourceAlarm(.corrupt)
             // Other members still serve, so a load balancer should skip this member until it is repaired.
-            let isDatabaseCorrupt = router.context.status.hasLocalCorruption
+            let isDatabaseCorrupt = router.context.status.corruption.hasLocalCorruption
             report(
                 isCorrupt
                     ? "alarm activated: CORRUPT"
@@ -315,7 +317,7 @@ final class Endpoints: HTTPHandler {
         case "serializable_read":
             router.probeRead(linearizable: false, isLiveness: probe == .live, report)
         case "non_learner":
-            report(router.context.status.refusesAsLearner ? "not supported for learner" : nil)
+            report(router.context.status.raft.refusesAsLearner ? "not supported for learner" : nil)
         default: report(nil)
         }
     }
@@ -362,15 +364,16 @@ final class Endpoints: HTTPHandler {
         let process = ProcessStatistics.read()
         let arguments = Flag.redacting(ProcessArguments.all).map(JSONText.quoted)
             .joined(separator: ",")
-        let isLeading = status.leader == router.context.identity.member
+        let isLeading = status.raft.leader == router.context.identity.member
         let role = isLeading ? "StateLeader" : "StateFollower"
         let text = """
             {"cmdline":[\(arguments)],\
             "file_descriptor_limit":\(UInt64(process.maxFiles)),\
             "memstats":{"Sys":\(UInt64(process.residentBytes))},\
             "raft.status":{"id":"\(router.context.identity.member.idText)",\
-            "term":\(status.term.rawValue),"lead":"\(status.leader?.idText ?? "0")",\
-            "commit":\(status.committed.rawValue),"applied":\(status.applied.rawValue),"raftState":"\(role)"}}
+            "term":\(status.raft.term.rawValue),"lead":"\(status.raft.leader?.idText ?? "0")",\
+            "commit":\(status.raft.committed.rawValue),"applied":\(status.published.applied.rawValue),\
+            "raftState":"\(role)"}}
 
             """
         return HTTPResponse(
@@ -428,14 +431,16 @@ extension RequestRouter {
         linearizable: Bool, isLiveness: Bool = false, _ report: @escaping (String?) -> Void
     ) {
         // This loop could still read, but requests that need the hung loop are blocked.
-        if let loop = context.status.hungLoop {
+        if let loop = context.status.threads.hungLoop {
             return report("\(Watchdog.name(of: loop)) is unresponsive")
         }
         // A restart would begin the wait for unreadable pages again, and so could prevent their repair from a peer.
-        if isLiveness, context.status.readErrors != .absent, !context.status.leadsAsSoleVoter {
+        if isLiveness, context.status.corruption.readErrors != .absent,
+            !context.status.raft.leadsAsSoleVoter
+        {
             return report(nil)
         }
-        if linearizable, context.status.access == .incomplete {
+        if linearizable, context.status.published.access == .incomplete {
             return report(EtcdError.standbyIncomplete.rawValue)
         }
         // Corruption has checks of its own, which a caller may have excluded.
@@ -446,7 +451,7 @@ extension RequestRouter {
             return report("this member \(reason)")
         }
         // A hung disk can block the replica too, which then cannot report it.
-        if linearizable, let oldest = context.status.oldestSave,
+        if linearizable, let oldest = context.status.saves.oldestSave,
             context.environment.now.since(oldest) >= context.limits.requestTimeoutMilliseconds
         {
             return report("a disk write has stalled")
@@ -467,7 +472,7 @@ extension RequestRouter {
 
     private func probe(_ call: InternalCall) throws(CallFailure) {
         // During bootstrap there is no database to read yet, which does not make this member unhealthy.
-        guard context.status.totalBytes > 0 else { return call.finish(.ok) }
+        guard context.status.published.totalBytes > 0 else { return call.finish(.ok) }
         _ = try context.reading { (reader, _) throws(StorageError) in
             try Bytes("health").withUnsafeBytes { (key) throws(StorageError) in
                 try reader.record(of: key)

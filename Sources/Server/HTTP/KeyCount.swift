@@ -31,12 +31,12 @@ struct KeyCount {
     func refresh(_ then: @escaping () -> Void) {
         let state = metrics.keyCount
         let now = router.context.environment.now
-        let revision = router.context.status.revision
+        let revision = router.context.status.published.revision
         let age = now.since(Tick(milliseconds: state.countedAt.load(ordering: .relaxed)))
         let isCheap =
             state.durationMilliseconds.load(ordering: .relaxed) <= Self.cheapCountMillisecondsMax
         guard revision != state.revision.load(ordering: .relaxed),
-            router.context.status.totalBytes > 0,
+            router.context.status.published.totalBytes > 0,
             isCheap || age >= Self.intervalMilliseconds,
             !state.isCounting.exchange(true, ordering: .acquiring)
         else { return then() }

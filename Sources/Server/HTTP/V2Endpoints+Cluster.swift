@@ -97,7 +97,7 @@ extension V2Endpoints {
 
     private func listMembers(_ exchange: V2Exchange, name: String) {
         guard let members = members(exchange) else { return }
-        let leader = router.context.status.leader?.rawValue ?? 0
+        let leader = router.context.status.raft.leader?.rawValue ?? 0
         switch name {
         case "":
             let list = members.map(Self.json).joined(separator: ",")
@@ -125,7 +125,7 @@ extension V2Endpoints {
 
     private func isRemoved(_ name: String) -> Bool {
         // A new member has no tables until it applies its first entry.
-        guard router.context.status.totalBytes > 0 else { return false }
+        guard router.context.status.published.totalBytes > 0 else { return false }
         do throws(CallFailure) {
             return try router.context.reading { (reader, _) throws(StorageError) in
                 try RemovedMemberTable(connection: reader.connection).all().contains {
@@ -171,7 +171,7 @@ extension V2Endpoints {
     func serveOwnStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET"), let members = members(exchange) else { return }
         let id = router.context.identity.member
-        let leader = router.context.status.leader
+        let leader = router.context.status.raft.leader
         let name = members.first { $0.id == id.rawValue }?.name ?? ""
         let now = WallClock.nanosecondsSince1970
         let since = statistics.leaderSince(leader)
@@ -182,8 +182,8 @@ extension V2Endpoints {
             "leaderInfo":{"leader":"\(leader?.idText ?? "")",\
             "uptime":"\(Self.goDurationText(nanoseconds: now - since))",\
             "startTime":"\(UTCTime(nanoseconds: since))"},\
-            "recvAppendRequestCnt":\(leader == id ? 0 : router.context.status.applied.rawValue),\
-            "sendAppendRequestCnt":\(leader == id ? router.context.status.applied.rawValue : 0)}
+            "recvAppendRequestCnt":\(leader == id ? 0 : router.context.status.published.applied.rawValue),\
+            "sendAppendRequestCnt":\(leader == id ? router.context.status.published.applied.rawValue : 0)}
             """
         exchange.respond(200, Array(text.utf8))
     }
@@ -192,7 +192,7 @@ extension V2Endpoints {
     func serveLeaderStatistics(_ exchange: V2Exchange) {
         guard exchange.isAllowed("GET") else { return }
         let id = router.context.identity.member
-        guard router.context.status.leader == id else {
+        guard router.context.status.raft.leader == id else {
             return exchange.respond(403, message: "not current leader")
         }
         let followers = peers.all.map { member, counts in

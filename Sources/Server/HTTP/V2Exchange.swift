@@ -164,8 +164,8 @@ final class V2Exchange {
     private func headers(at index: Int64) -> [(String, String)] {
         [
             clusterHeader, ("x-etcd-index", String(index)),
-            ("x-raft-index", String(router.context.status.committed.rawValue)),
-            ("x-raft-term", String(router.context.status.term.rawValue)),
+            ("x-raft-index", String(router.context.status.raft.committed.rawValue)),
+            ("x-raft-term", String(router.context.status.raft.term.rawValue)),
         ]
     }
 

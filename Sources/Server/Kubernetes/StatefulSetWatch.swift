@@ -14,7 +14,7 @@ internal import Storage
 final class StatefulSetWatch: Sendable {
     private let set: StatefulSet
     private let ownID: MemberID
-    private let status: SharedStatus
+    private let status: RaftStatus
     private let inbox: ReplicaInbox
     private let logger: Logger
     private let stopping = StopSignal()
@@ -23,7 +23,7 @@ final class StatefulSetWatch: Sendable {
 
     /// Nil without `--martlet-members`, or outside a StatefulSet.
     init?(
-        _ configuration: Configuration, of identity: Identity, status: SharedStatus,
+        _ configuration: Configuration, of identity: Identity, status: RaftStatus,
         inbox: ReplicaInbox, logger: Logger
     ) {
         guard !configuration.martletMembers.isEmpty, let set = StatefulSet.current else {

@@ -39,12 +39,14 @@ final class BlockageDetector {
     /// Runs the check if it is due; returns when to call again, in monotonic nanoseconds.
     func turn(now: UInt64) -> UInt64 {
         // A single node has nobody to leave its clients to, and should not wake up for nothing.
-        let isAlone = status.leadsAsSoleVoter && !status.mayDivert && !status.isStarved
+        let isAlone =
+            status.raft.leadsAsSoleVoter && !status.assessment.mayDivert
+            && !status.threads.isStarved
         if now >= nextCheck {
             // This thread does nothing else, so only the host can make it late.
             let isLate = !isAlone && now - nextCheck >= 2 * Self.intervalNanoseconds
-            streak = isLate == status.isStarved ? 0 : streak + 1
-            if streak == Self.streakMin { (status.isStarved, streak) = (isLate, 0) }
+            streak = isLate == status.threads.isStarved ? 0 : streak + 1
+            if streak == Self.streakMin { (status.threads.isStarved, streak) = (isLate, 0) }
             check()
             nextCheck = now + Self.intervalNanoseconds
         }
@@ -55,11 +57,11 @@ final class BlockageDetector {
         var time = timespec()
         guard let id = clock.id.withLock({ $0 }), clock_gettime(id, &time) == 0 else { return }
         let hasRun = (time.tv_sec, time.tv_nsec) != (lastTime.tv_sec, lastTime.tv_nsec)
-        (lastTime, missed) = (time, hasRun || !status.mayDivert ? 0 : missed + 1)
+        (lastTime, missed) = (time, hasRun || !status.assessment.mayDivert ? 0 : missed + 1)
         // A thread that is merely idle runs this.
         if missed == 1 { loop.execute {} }
-        guard status.isReplicaBlocked != (missed >= Self.missedMax) else { return }
-        status.isReplicaBlocked.toggle()
+        guard status.threads.isReplicaBlocked != (missed >= Self.missedMax) else { return }
+        status.threads.isReplicaBlocked.toggle()
         changed()
     }
 }

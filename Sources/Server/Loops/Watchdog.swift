@@ -71,7 +71,7 @@ final class Watchdog {
         let next = min(nextCheck, blockage?.turn(now: now) ?? .max)
         guard let keepaliveNanoseconds else { return next }
         if now >= nextKeepalive {
-            if status.hungLoop == nil { sendKeepalive() }
+            if status.threads.hungLoop == nil { sendKeepalive() }
             nextKeepalive = now + keepaliveNanoseconds
         }
         return min(next, nextKeepalive)
@@ -97,7 +97,7 @@ final class Watchdog {
                     """)
             }
         }
-        status.hungLoop = watched.firstIndex { $0.missed >= Self.missedMax }
+        status.threads.hungLoop = watched.firstIndex { $0.missed >= Self.missedMax }
     }
 }
 

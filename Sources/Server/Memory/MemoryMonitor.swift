@@ -84,9 +84,10 @@ final class MemoryMonitor: @unchecked Sendable {
     }
 
     private func chargeDatabase() {
-        let databaseBytes = Int(status.totalBytes)
+        let databaseBytes = Int(status.published.totalBytes)
         pages.resizeCache(to: budget.cacheBytes(databaseBytes: databaseBytes))
-        overflow.bytes = budget.overflowBytes(databaseBytes: databaseBytes, leases: status.leases)
+        overflow.bytes = budget.overflowBytes(
+            databaseBytes: databaseBytes, leases: status.replica.leases)
         let needed = MemoryBudget.limitBytes(forDatabaseBytes: databaseBytes)
         guard needed > budget.limitBytes else { return }
         tooSmall.log(

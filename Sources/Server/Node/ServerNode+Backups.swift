@@ -21,9 +21,9 @@ extension ServerNode {
             dataDirectory: configuration.dataDirectory, disk: disk.forBackups, uploader: uploader,
             metrics: backupMetrics,
             logger: logger,
-            mayBeStale: { status.leader == nil || status.isStalled },
+            mayBeStale: { status.raft.leader == nil || status.appends.isStalled },
             gapStart: { [standby = metrics.standby] in standby.report.record.gapStart },
-            isDesignatedWriter: { status.access != .incomplete && isDesignatedWriter() })
+            isDesignatedWriter: { status.published.access != .incomplete && isDesignatedWriter() })
     }
 
     static func archive(
@@ -45,7 +45,8 @@ extension ServerNode {
         let source = configuration.backup.source
         // Without an incarnation there is no data yet.
         return {
-            status.incarnation != 0 && (source == .member || status.leader == identity.member)
+            status.replica.incarnation != 0
+                && (source == .member || status.raft.leader == identity.member)
         }
     }
 }

@@ -10,22 +10,22 @@ extension ServerNode {
     func bindMetrics(sink: LogSink, audit: AuditLog?, mailboxes: [LoopMailbox]) {
         let status = status
         let ownID = identity.member
-        metrics.mvcc.dbTotalBytes.bind { Double(status.totalBytes) }
-        metrics.mvcc.dbInUseBytes.bind { Double(status.bytesInUse) }
-        metrics.mvcc.currentRevision.bind { Double(status.revision) }
-        metrics.mvcc.compactRevision.bind { Double(max(0, status.compactedRevision)) }
-        metrics.server.hasLeader.bind { status.leader == nil ? 0 : 1 }
-        metrics.server.isLearner.bind { status.isLearner ? 1 : 0 }
-        metrics.server.isLeader.bind { status.leader == ownID ? 1 : 0 }
-        metrics.server.proposalsCommitted.bind { Double(status.committed.rawValue) }
-        metrics.server.proposalsApplied.bind { Double(status.applied.rawValue) }
-        metrics.server.proposalsPending.bind { Double(status.pendingProposals) }
-        metrics.server.proposalsFailed.bind { UInt64(status.failedProposals) }
+        metrics.mvcc.dbTotalBytes.bind { Double(status.published.totalBytes) }
+        metrics.mvcc.dbInUseBytes.bind { Double(status.published.bytesInUse) }
+        metrics.mvcc.currentRevision.bind { Double(status.published.revision) }
+        metrics.mvcc.compactRevision.bind { Double(max(0, status.published.compactedRevision)) }
+        metrics.server.hasLeader.bind { status.raft.leader == nil ? 0 : 1 }
+        metrics.server.isLearner.bind { status.raft.isLearner ? 1 : 0 }
+        metrics.server.isLeader.bind { status.raft.leader == ownID ? 1 : 0 }
+        metrics.server.proposalsCommitted.bind { Double(status.raft.committed.rawValue) }
+        metrics.server.proposalsApplied.bind { Double(status.published.applied.rawValue) }
+        metrics.server.proposalsPending.bind { Double(status.replica.pendingProposals) }
+        metrics.server.proposalsFailed.bind { UInt64(status.requests.failedProposals) }
         metrics.server.setQuota(configuration.quotaBackendBytes)
         metrics.server.isServing.bind { status.health.state.serves ? 1 : 0 }
         metrics.server.turnsClientsAway.bind { status.health.turnsClientsAway ? 1 : 0 }
-        metrics.server.isCorrupt.bind { status.hasLocalCorruption ? 1 : 0 }
-        metrics.server.authRevision.bind { Double(status.authMark.revision) }
+        metrics.server.isCorrupt.bind { status.corruption.hasLocalCorruption ? 1 : 0 }
+        metrics.server.authRevision.bind { Double(status.published.authMark.revision) }
         metrics.network.droppedLogLines.bind { sink.droppedLines }
         metrics.network.droppedAuditLines.bind { audit?.droppedLines ?? 0 }
         metrics.memory.bind(memory.budget, memory.clients)

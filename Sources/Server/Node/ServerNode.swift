@@ -115,7 +115,7 @@ final class ServerNode {
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
         let membership = MembershipLog(configuration, stored, sink.memberNames, logger)
-        let store = DirectoryCheck(directory, of: identity, log: log, status: status)
+        let store = DirectoryCheck(directory, of: identity, log: log, status: status.published)
         let check = RestartCheck(running: configuration, source: source, tls: tls, store: store)
         let changes = LeaderChangeFile(in: directory, of: identity, logger: logger)
         observer = MemberObserver(check, changes, status, metrics, activity, sink, memory)
@@ -129,7 +129,7 @@ final class ServerNode {
             configuration.k8sDqlite, of: settings.member, inbox: inbox, disk: directory.disk,
             logger: logger)
         statefulSet = StatefulSetWatch(
-            configuration, of: identity, status: status, inbox: inbox, logger: logger)
+            configuration, of: identity, status: status.raft, inbox: inbox, logger: logger)
         let dispatcher = LoopDispatcher(
             mailboxes: loops.mailboxes, peers: peers,
             meter: ReplicaMeter(configuration, metrics: metrics, logger: logger),
@@ -185,7 +185,7 @@ final class ServerNode {
             try replicaLoop.start()
             group.next().scheduleRepeatedTask(
                 initialDelay: .seconds(1), delay: .seconds(Activity.intervalSeconds)
-            ) { [activity, status] _ in activity.recordSample(status.revision) }
+            ) { [activity, status] _ in activity.recordSample(status.published.revision) }
             let interval = TimeAmount.seconds(LoadHistory.intervalSeconds)
             // Weak, so that a timer never keeps the metrics and pages of a stopped node.
             group.next().scheduleRepeatedTask(initialDelay: interval, delay: interval) {
@@ -261,7 +261,7 @@ final class ServerNode {
         case .transferLeadership: transferLeadership()
         case .endCalls:
             // A failed member cannot transfer leadership; closing its connections makes peers elect a leader at once.
-            if status.hasFailed { peers.stop() }
+            if status.raft.hasFailed { peers.stop() }
             initialMemberCheck?.stop()
             backups?.stop()
             statefulSet?.stop()
@@ -280,11 +280,11 @@ final class ServerNode {
 
     /// Transfers leadership, so that the remaining members need not wait for an election timeout.
     private func transferLeadership() {
-        guard status.leader == identity.member, !status.leadsAsSoleVoter else { return }
+        guard status.raft.leader == identity.member, !status.raft.leadsAsSoleVoter else { return }
         inbox.add(.leave)
         let deadline = MonotonicClock.now.advanced(
             milliseconds: UInt64(configuration.electionTimeoutMilliseconds))
-        while !status.hasFailed, [nil, identity.member].contains(status.leader),
+        while !status.raft.hasFailed, [nil, identity.member].contains(status.raft.leader),
             MonotonicClock.now < deadline
         {
             usleep(1000)
@@ -329,7 +329,7 @@ final class ServerNode {
                 files?.set(rows)
                 guard let row = rows.first(where: { $0.id == member.id }) else { break }
                 peers.update(peers.directory.peersToDial)
-                let isLearner = peers.inbox.status.isLearner
+                let isLearner = peers.inbox.status.raft.isLearner
                 for reason in ClientGate.conditions(in: row, of: member, isLearner: isLearner) {
                     portOpener.record(reason)
                 }

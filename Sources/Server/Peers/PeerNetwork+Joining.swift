@@ -52,7 +52,7 @@ extension PeerNetwork {
                     .memberRemove(removal), for: connection, byteCount: bytes.count, by: .member)
             }
             // A leader on an older release would close the forwarding connection, failing all requests in flight.
-            guard !inbox.status.hasMemberWithoutV2 else {
+            guard !inbox.status.peers.hasMemberWithoutV2 else {
                 return refuse(
                     connection,
                     "a member runs a release that does not support a desired cluster size: upgrade all members"

@@ -16,7 +16,7 @@ extension PeerNetwork {
     /// behind unacknowledged entries, so it also goes on the almost idle connection that the member dialed.
     func announceStepDown(to member: MemberID) {
         var notice = MemberReport(id: identity.memberID)
-        notice.term = inbox.status.term.rawValue
+        notice.term = inbox.status.raft.term.rawValue
         notice.set(.steppedDown)
         let dialed = links.filter { $0.member == member }.compactMap(\.log.connection)
         for connection in dialed + accepted.filter({ $0.peer == member && $0.channel == .log })

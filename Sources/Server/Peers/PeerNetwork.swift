@@ -395,7 +395,7 @@ extension PeerNetwork: PeerHandler {
     }
 
     private func noteReleases() {
-        inbox.status.hasMemberWithoutV2 = accepted.contains {
+        inbox.status.peers.hasMemberWithoutV2 = accepted.contains {
             $0.version < PeerFrame.forwardTakesV2
         }
     }

@@ -73,7 +73,7 @@ final class SnapshotExchange: @unchecked Sendable {
             logger: logger, notify: notify
         ) { [self, status = network.inbox.status] isComplete, error in
             let isFull = if case .disk(.full)? = error { true } else { false }
-            metrics.lackedSnapshotSpaceAt.withLock { $0 = isFull ? status.applied : nil }
+            metrics.lackedSnapshotSpaceAt.withLock { $0 = isFull ? status.published.applied : nil }
             ended(isComplete, error)
         }
         newReceiver.start(urls: urls, reaching: index, over: network, after: receiver)

@@ -128,7 +128,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         guard corruption == nil || holdCheckpoints() else { return .interrupted }
         let fetch = SnapshotFetch(
             corruption, of: pages, log, disk: disk, directory: directory,
-            status: network.inbox.status, notify: notify)
+            status: network.inbox.status.corruption, notify: notify)
         fetch.indexMin = index.rawValue
         defer { log(repairedBy: fetch) }
         try search(for: fetch)

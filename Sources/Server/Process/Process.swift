@@ -82,7 +82,7 @@ package func runServer(
             case .signal, .node(.removed): end(0, audit, sink)
             case .node(.failed): end(1, audit, sink)
             // Check again, since a leader may have appeared while the node was stopping.
-            case .node(.leaderless) where node.status.hasNeverHadLeader:
+            case .node(.leaderless) where node.status.raft.hasNeverHadLeader:
                 try signals.stoppable(by: stopped) { () throws(NodeError) in
                     loops.openProbePortsEarly(settings, logger: logger)
                     try ForcedStart.force(in: directory, logger)

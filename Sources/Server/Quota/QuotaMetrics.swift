@@ -65,11 +65,12 @@ final class QuotaMetrics: Sendable {
     /// Reads the usage for a scrape or a report, if the store has changed; after an error, the last reading stays.
     func refresh() {
         let (pages, status, readIndex) = state.withLock { ($0.pages, $0.status, $0.readIndex) }
-        guard let pages, let status, status.incarnation != 0, case let index = status.applied,
+        guard let pages, let status, status.replica.incarnation != 0,
+            case let index = status.published.applied,
             index != readIndex
         else { return }
         let isStoreFilling = QuotaRule.isStoreFilling(
-            bytesInUse: status.bytesInUse, quota: state.withLock { $0.storeQuota })
+            bytesInUse: status.published.bytesInUse, quota: state.withLock { $0.storeQuota })
         do throws(StorageError) {
             let usage = try LoopStore(pages: pages) { _ in }.read {
                 (keys, view) throws(StorageError) in

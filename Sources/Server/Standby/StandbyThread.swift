@@ -91,15 +91,15 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     /// The term in which this member leads and has applied all earlier entries.
     private var leadingTerm: Term? {
-        let (status, term) = (inbox.status, inbox.status.term)
-        return status.leader == identity.member && status.appliedTerm == term
-            && status.incarnation != 0 ? term : nil
+        let (status, term) = (inbox.status, inbox.status.raft.term)
+        return status.raft.leader == identity.member && status.published.appliedTerm == term
+            && status.replica.incarnation != 0 ? term : nil
     }
 
     /// Returns the pause before the next step, in milliseconds.
     private func step() -> UInt64 {
         guard
-            configuration.standby.isOn || inbox.status.access != .readWrite
+            configuration.standby.isOn || inbox.status.published.access != .readWrite
                 || record?.phase.isReadOnly == true
         else {
             return Self.ordinaryPollMilliseconds
@@ -118,7 +118,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     }
 
     private func scoutIfAsked() {
-        let term = inbox.status.term
+        let term = inbox.status.raft.term
         guard record?.unreachableTerm == term.rawValue else { return scout = nil }
         if scout?.term != term {
             scout = SourceScout(
@@ -129,8 +129,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     }
 
     private func publishRecord() {
-        let index = inbox.status.applied
-        guard index != readIndex, inbox.status.incarnation != 0 else { return }
+        let index = inbox.status.published.applied
+        guard index != readIndex, inbox.status.replica.incarnation != 0 else { return }
         do throws(StorageError) {
             try reader.read { (keys, view) throws(StorageError) in
                 let stored = try StandbyRecord(storedOn: keys.connection)

@@ -73,12 +73,12 @@ final class ForcedStart: Sendable {
             while stopping.pause(
                 until: MonotonicClock.nanoseconds + UInt64(Self.pollMilliseconds) * 1_000_000)
             {
-                guard status.hasNeverHadLeader else {
+                guard status.raft.hasNeverHadLeader else {
                     if markFlagApplied() { return }
                     continue
                 }
                 // A hung event loop cannot hear from a leader, so this poll does not count.
-                guard status.hungLoop == nil else { continue }
+                guard status.threads.hungLoop == nil else { continue }
                 polls += 1
                 guard polls % Self.pollsPerAttempt == 0 else { continue }
                 // With an unreadable member table, there is no usable data for a new cluster either.
@@ -86,7 +86,7 @@ final class ForcedStart: Sendable {
                     polls = 0
                     continue
                 }
-                if status.isURLUnconfirmed, !mayBeListed(as: ownID, in: members) {
+                if status.handshake.isURLUnconfirmed, !mayBeListed(as: ownID, in: members) {
                     // Peers never dial this process's address, so even a reachable majority may never give it a leader.
                     if polls == Self.pollsPerAttempt { warnOfCopy() }
                     if polls >= pollsMin, !stopping.isTriggered { return ended(.leaderless) }

@@ -80,7 +80,8 @@ final class ClusterService {
             let view = try context.reading { (_, view) throws(StorageError) in view }
             try auth.check(.scale, call, reading: view)
             // A leader on an older release would close the forwarding connection, failing all requests in flight.
-            guard context.limits.hasAutomaticMembership, !context.status.hasMemberWithoutV2 else {
+            guard context.limits.hasAutomaticMembership, !context.status.peers.hasMemberWithoutV2
+            else {
                 throw CallFailure(
                     RPCStatus(
                         .failedPrecondition, "a desired size needs --martlet-members on all members"

@@ -39,7 +39,7 @@ extension KVService {
             return replicaClient.end(call, error.status)
         }
         // Fail instead of waiting: no rows are removed until an operator clears the CORRUPT alarm.
-        guard !context.status.isCorrupt else {
+        guard !context.status.published.isCorrupt else {
             return replicaClient.end(call, EtcdError.corrupt.status)
         }
         context.environment.after(milliseconds: Self.rowsPollMilliseconds) { [self] in

@@ -47,7 +47,7 @@ final class KVService {
 
     /// Whether the local state has every acknowledged write, so that a linearizable read need not wait.
     private var isAlwaysCurrent: Bool {
-        context.status.leadsAsSoleVoter && context.status.access == .readWrite
+        context.status.raft.leadsAsSoleVoter && context.status.published.access == .readWrite
     }
 
     private func range(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
@@ -64,7 +64,7 @@ final class KVService {
         let read = LongRead(call: call, work: .range(request))
         call.work = .read(read)
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
-            guard context.status.access == .readWrite else {
+            guard context.status.published.access == .readWrite else {
                 return try barrier.run(call) { [self] () throws(CallFailure) in
                     try localRange(call, request)
                 }
@@ -190,7 +190,7 @@ final class KVService {
     // A put over the quota skips validation: etcd checks the quota first, so even an invalid put raises the alarm (P6).
     private func isOverQuota(_ cost: Int64) -> Bool {
         guard let quota = context.limits.quotaBytes.map(QuotaThresholds.limit) else { return false }
-        return context.status.bytesInUse + cost > quota
+        return context.status.published.bytesInUse + cost > quota
     }
 
     private func deleteRange(

@@ -30,16 +30,16 @@ final class LeaderRequirement {
     func hasOrExpectsLeader(for method: Method) -> Bool {
         let status = context.status
         // A stalled member counts as leaderless, except for keepalives, which it can still forward to the leader.
-        guard !status.isStalled || method == .leaseKeepAlive else { return false }
+        guard !status.appends.isStalled || method == .leaseKeepAlive else { return false }
         guard method != .watch || !lacksSource else { return false }
-        return status.leader != nil
-            || context.environment.now.since(status.leaderLostAt)
+        return status.raft.leader != nil
+            || context.environment.now.since(status.raft.leaderLostAt)
                 < context.limits.electionTimeoutMilliseconds
     }
 
     /// Whether a standby that relays has lost its source; if a peer serves, clients are sent there instead.
     private var lacksSource: Bool {
-        context.status.relay.condition.isStale && !context.status.mayDivert
+        context.status.relay.condition.isStale && !context.status.assessment.mayDivert
     }
 
     /// Registers a call that is to fail after three election timeouts without a leader (G9).
@@ -71,7 +71,7 @@ final class LeaderRequirement {
     /// Removes and returns all calls if there has been no leader for too long, or the watches without a source.
     private func takeCallsIfLeaderless() -> [any ServiceCall] {
         removeClosed()
-        guard context.status.leader == nil else {
+        guard context.status.raft.leader == nil else {
             leaderlessSince = nil
             return lacksSource ? takeAllButKeepAlives() : []
         }
@@ -91,7 +91,7 @@ final class LeaderRequirement {
     /// A new watch that does not require a leader is accepted, and canceled within an election timeout. Refusing it at
     /// once would make a client with no other endpoint retry in a tight loop.
     func endWatches() {
-        guard context.status.isStalled else { return }
+        guard context.status.appends.isStalled else { return }
         for call in takeAllButKeepAlives() { replicaClient.end(call, EtcdError.noLeader.status) }
         for stream in hub.streams { replicaClient.end(stream.call, EtcdError.stopped.status) }
         let pause = context.limits.electionTimeoutMilliseconds

@@ -93,7 +93,7 @@ extension LongReads {
     /// Only the leader's replica knows the exact order of expiry. A follower sorts by the last persisted remaining TTL,
     /// which is good enough because etcd's followers guarantee no order.
     func leaseList(_ reader: LoopReader) throws(StorageError) -> [UInt8]? {
-        guard context.status.leader != context.identity.member,
+        guard context.status.raft.leader != context.identity.member,
             try !StandbyRecord(storedOn: reader.keys.connection).relays
         else { return nil }
         let leases = try LeaseTable(connection: reader.keys.connection).all()

@@ -68,17 +68,17 @@ final class MaintenanceService {
         try auth.check(.status, call, reading: view)
         var response = StatusResponse(header: context.header(revision: view.revision))
         response.version = context.limits.version
-        response.dbSize = context.status.totalBytes
-        response.dbSizeInUse = context.status.bytesInUse
-        response.leader = context.status.leader?.rawValue ?? 0
-        response.raftIndex = context.status.committed.rawValue
-        response.raftAppliedIndex = context.status.applied.rawValue
-        response.raftTerm = context.status.term.rawValue
-        response.isLearner = context.status.isLearner
+        response.dbSize = context.status.published.totalBytes
+        response.dbSizeInUse = context.status.published.bytesInUse
+        response.leader = context.status.raft.leader?.rawValue ?? 0
+        response.raftIndex = context.status.raft.committed.rawValue
+        response.raftAppliedIndex = context.status.published.applied.rawValue
+        response.raftTerm = context.status.raft.term.rawValue
+        response.isLearner = context.status.raft.isLearner
         response.storageVersion = Product.storageVersion
         response.dbSizeQuota = context.limits.quotaBytes ?? 0
         response.downgradeInfo = .empty
-        if response.leader == 0 || context.status.isStalled {
+        if response.leader == 0 || context.status.appends.isStalled {
             response.errors.append(EtcdError.noLeader.rawValue)
         }
         let own = alarms.map {
@@ -94,11 +94,11 @@ final class MaintenanceService {
 
     /// Responds with a hash of all pages, so it covers the whole database file, not just the keys (Rules.md M7).
     private func hash(_ call: any ServiceCall) throws(CallFailure) {
-        let hash = context.status.databaseHash
+        let hash = context.status.published.databaseHash
         try auth.check(.hash, call)
         var writer = ProtoWriter()
         writer.hashResponse(
-            context.header(revision: context.status.revision),
+            context.header(revision: context.status.published.revision),
             hash: UInt32(truncatingIfNeeded: hash ^ hash >> 32))
         replicaClient.complete(call, writer.take())
     }
@@ -117,7 +117,7 @@ final class MaintenanceService {
         if request.wantsEtcd { context.status.counts.standbySnapshots.add(1) }
         let read = LongRead(call: call, work: .snapshot(format))
         call.work = .read(read)
-        guard context.status.leader != nil else { return try reads.begin(read) }
+        guard context.status.raft.leader != nil else { return try reads.begin(read) }
         try replicaClient.whenLinearizable(call) { [reads] () throws(CallFailure) in
             try reads.begin(read)
         }
@@ -140,7 +140,7 @@ final class MaintenanceService {
     private func moveLeader(
         _ call: any ServiceCall, _ request: MoveLeaderRequest
     ) throws(CallFailure) {
-        guard context.status.leader == context.identity.member else {
+        guard context.status.raft.leader == context.identity.member else {
             throw CallFailure(.notLeader)
         }
         try replicaClient.submit(call, .moveLeader(to: MemberID(request.targetID)), 0)
@@ -161,7 +161,8 @@ final class MaintenanceService {
             // Report success although there is no downgrade to cancel, as etcd 3.6 does (it only logs the fact).
             var writer = ProtoWriter()
             writer.downgradeResponse(
-                context.header(revision: context.status.revision), version: Product.clusterVersion)
+                context.header(revision: context.status.published.revision),
+                version: Product.clusterVersion)
             replicaClient.complete(call, writer.take())
         default: throw CallFailure(.unknownMethod)
         }

@@ -140,13 +140,14 @@ package final class ReplicaClient {
         let isLightlyLoaded = load?.isLightlyLoaded ?? false
         let isBurst = body.isKeepAlive && call.load?.isKeepAliveBurst ?? false
         if !kind.isHighPriority { try admitWaiting(call) }
-        let relayClient = try context.status.access == .readOnly ? relayClient?.taking(body) : nil
+        let relayClient =
+            try context.status.published.access == .readOnly ? relayClient?.taking(body) : nil
         var purpose = purpose
         // The source has removed its rows when it responds, and this member's follow later.
         if relayClient != nil, case .compaction = purpose { purpose = .unary }
         let ticket = table.insert(
             call, purpose, deadline: requestDeadline,
-            leaderlessPeriod: context.status.leaderlessPeriod,
+            leaderlessPeriod: context.status.raft.leaderlessPeriod,
             isProposal: kind.isLogged && !kind.changesMembers, load: load, byteCount: byteCount)
         var request = ReplicaRequest(
             origin: .call(ticket), body: body, byteCount: byteCount, principal: principal,
@@ -206,7 +207,7 @@ package final class ReplicaClient {
     private func refuseIfStalled(
         _ call: any ServiceCall, _ body: ReplicaRequest.Body
     ) throws(CallFailure) {
-        guard context.status.isStalled, !body.isKeepAlive,
+        guard context.status.appends.isStalled, !body.isKeepAlive,
             !call.isCleanup
         else { return }
         throw CallFailure(.noLeader)
@@ -234,7 +235,9 @@ package final class ReplicaClient {
         guard let (call, _, isProposal) = table.take(ticket) else { return }
         chargeWaiting()
         context.note(refusal: status, of: call)
-        if isProposal, status.code == .unavailable { context.status.countFailedProposals(1) }
+        if isProposal, status.code == .unavailable {
+            context.status.requests.countFailedProposals(1)
+        }
         end(call, status)
     }
 
@@ -247,13 +250,13 @@ package final class ReplicaClient {
         #if SIMULATION
             if ServerBug.localRead.isPlanted { return try read() }
         #endif
-        if context.status.leadsAsSoleVoter { return try read() }
-        guard !context.status.isStalled else { throw CallFailure(.noLeader) }
+        if context.status.raft.leadsAsSoleVoter { return try read() }
+        guard !context.status.appends.isStalled else { throw CallFailure(.noLeader) }
         try admitWaiting(call)
         let waiting = ReadBatcher.Read(
             call: call,
             run: { [self] in attemptIfOpen(call, read) }, deadline: requestDeadline)
-        context.status.countRead()
+        context.status.requests.countRead()
         if let ticket = reads.add(waiting, turn: context.environment.turn) {
             requestReadIndex(ticket)
         }
@@ -347,7 +350,7 @@ package final class ReplicaClient {
             isSweeping = false
             let now = context.environment.now
             for (call, purpose, leaderlessPeriod, isProposal) in table.takeExpired(now: now) {
-                if isProposal { context.status.countFailedProposals(1) }
+                if isProposal { context.status.requests.countFailedProposals(1) }
                 end(call, timeoutError(purpose, leaderlessPeriod).status)
             }
             let lateReads = reads.takeExpired(now: now)
@@ -364,9 +367,9 @@ package final class ReplicaClient {
     private func timeoutError(_ purpose: CallTable.Purpose, _ leaderlessPeriod: Int?) -> EtcdError {
         switch purpose {
         case .unary, .login, .compaction:
-            leaderlessPeriod != nil && leaderlessPeriod == context.status.leaderlessPeriod
+            leaderlessPeriod != nil && leaderlessPeriod == context.status.raft.leaderlessPeriod
                 ? .contextDeadlineExceeded : .timeout
-        case .stream: context.status.leader == nil ? .noLeader : .timeout
+        case .stream: context.status.raft.leader == nil ? .noLeader : .timeout
         }
     }
 }

@@ -97,7 +97,7 @@ extension RequestRouter {
             caller = nil
         case .pending:
             // If this member cannot catch up, the wait below fails with "no leader", and clients drop their watches.
-            if method == .watch, context.status.isStalled { throw CallFailure(.stopped) }
+            if method == .watch, context.status.appends.isStalled { throw CallFailure(.stopped) }
             try waiting.add(message, of: call, method)
             call.pauseReceiving()
             try replicaClient.whenLinearizable(call) { () throws(CallFailure) in

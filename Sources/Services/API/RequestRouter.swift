@@ -38,7 +38,7 @@ package final class RequestRouter {
         self.context = context
         waiting = WaitingCalls(context.memory)
         auth = LoopAuth(
-            settings: context.limits.auth, status: context.status, store: context.store,
+            settings: context.limits.auth, status: context.status.published, store: context.store,
             environment: context.environment)
         auth.settings.passwords.begin(key: auth.randomBytes(SecretDigest.byteCount))
         replicaClient = ReplicaClient(context, auth)
@@ -118,8 +118,8 @@ package final class RequestRouter {
     func dispatch(
         _ call: any ServiceCall, _ method: Method, _ message: [UInt8], mayWait: Bool = true
     ) throws(CallFailure) {
-        if context.status.refusesAsLearner { try refuseOnLearner(method, message) }
-        if context.status.access == .incomplete, Self.keyReads.contains(method) {
+        if context.status.raft.refusesAsLearner { try refuseOnLearner(method, message) }
+        if context.status.published.access == .incomplete, Self.keyReads.contains(method) {
             throw CallFailure(.standbyIncomplete)
         }
         if !auth.isAnonymous(method), try auth.isEnabled() {

@@ -51,11 +51,11 @@ package final class ServiceContext {
     func header(revision: Int64) -> ResponseHeader {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: identity.member.rawValue, revision: revision,
-            raftTerm: status.term.rawValue)
+            raftTerm: status.raft.term.rawValue)
     }
 
     /// A response header for the newest revision published on this member.
-    var newestHeader: ResponseHeader { header(revision: max(1, status.revision)) }
+    var newestHeader: ResponseHeader { header(revision: max(1, status.published.revision)) }
 
     /// Runs `body` in a read transaction; a storage error is reported to the member and also fails the call.
     package func reading<Result>(

@@ -33,7 +33,7 @@ final class LoginService {
     ) throws(CallFailure) {
         // A stalled member cannot catch up with the log, so it refuses logins. After `tooManyPasswords` clients try the
         // next member; after "no leader" they would abandon their watches.
-        guard !context.status.isStalled else { throw CallFailure(.tooManyPasswords) }
+        guard !context.status.appends.isStalled else { throw CallFailure(.tooManyPasswords) }
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             guard try auth.isEnabled() else { throw CallFailure(.authNotEnabled) }
             try checkPassword(call, request)

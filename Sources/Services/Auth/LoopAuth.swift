@@ -32,7 +32,7 @@ final class LoopAuth {
     }
 
     let settings: AuthSettings
-    private let status: SharedStatus
+    private let status: PublishedStatus
     private let store: LoopStore
     private let environment: any LoopEnvironment
     private(set) var state = AuthState()
@@ -41,7 +41,7 @@ final class LoopAuth {
     private var tokens: [String: CachedToken] = [:]
 
     init(
-        settings: AuthSettings, status: SharedStatus, store: LoopStore,
+        settings: AuthSettings, status: PublishedStatus, store: LoopStore,
         environment: any LoopEnvironment
     ) {
         self.settings = settings

@@ -27,7 +27,7 @@ final class WatchAdmissions {
 
     /// Returns the number for a newly authorized watch; a sole voter cannot lag, so it returns 0 (always confirmed).
     func admit() -> UInt64 {
-        guard !context.status.leadsAsSoleVoter else { return 0 }
+        guard !context.status.raft.leadsAsSoleVoter else { return 0 }
         newest += 1
         return newest
     }

@@ -63,7 +63,7 @@ extension ServiceContext {
     func note(refusal: RPCStatus, of call: any ServiceCall) {
         guard let shortage = MemoryShortage(refusal) else { return }
         var limit = refusal.limit ?? ExceededLimit(impliedBy: refusal, of: identity.member.rawValue)
-        if limit?.member == 0 { limit?.member = status.leader?.rawValue ?? 0 }
+        if limit?.member == 0 { limit?.member = status.raft.leader?.rawValue ?? 0 }
         memory.shared.record(shortage, client: call.address, limit: limit)
     }
 }

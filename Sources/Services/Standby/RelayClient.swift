@@ -44,7 +44,8 @@ final class RelayClient {
     /// Returns nil unless a request is for the source.
     func taking(_ body: ReplicaRequest.Body) throws(CallFailure) -> RelayClient? {
         // A full standby applies nothing, so only a compaction of its own frees it.
-        guard body.sourceCall != nil, !body.isCompaction || !context.status.isOutOfSpace else {
+        guard body.sourceCall != nil, !body.isCompaction || !context.status.published.isOutOfSpace
+        else {
             return nil
         }
         return try context.relayingRecord() == nil ? nil : self
@@ -76,7 +77,7 @@ final class RelayClient {
             // `ReplicaClient` times their calls out.
             held.removeAll { $0.request.expires <= context.environment.now }
             guard !held.isEmpty else { return }
-            let term = context.status.appliedTerm.rawValue
+            let term = context.status.published.appliedTerm.rawValue
             guard let record = readableRecord, !record.holdsWrites(inTerm: term) else {
                 return releaseLater()
             }
@@ -112,7 +113,7 @@ final class RelayClient {
     private func authorizeAndSend(
         _ request: ReplicaRequest, for call: any ServiceCall, finishing task: InternalCall
     ) throws(CallFailure) {
-        let users = context.status.authMark
+        let users = context.status.published.authMark
         var needsSourceState = request.body.isCompaction
         try authorize(request) { (lease, access) throws(RequestFailure) in
             // A renewal must not wait for a standby that lags, so the keys that it knows have to do.

@@ -43,7 +43,7 @@ final class RevisionWaiters {
     }
 
     private func check(_ candidates: [Waiter]) {
-        context.status.notifyOnNextPublish(loop: context.loop)
+        context.status.waiters.notifyOnNextPublish(loop: context.loop)
         let (record, revision): (StandbyRecord, Int64)
         do throws(CallFailure) {
             (record, revision) = try context.reading { (reader, view) throws(StorageError) in

@@ -44,7 +44,7 @@ final class SourceBarrier {
 
     /// Runs a read that has its read index: at once on a primary, and after a barrier on a standby.
     func run(_ call: any ServiceCall, _ read: @escaping ReadPacer.Read) throws(CallFailure) {
-        guard context.status.access != .readWrite else { return try read() }
+        guard context.status.published.access != .readWrite else { return try read() }
         guard current.count + next.count + probedCount < Self.waitingMax else {
             throw CallFailure(.tooManyRequests)
         }

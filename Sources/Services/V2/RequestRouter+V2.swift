@@ -96,7 +96,7 @@ extension RequestRouter {
         command.time = context.environment.wallClockNanoseconds
         command.login = client.login
         command.hasDiscoveryToken = client.discoveryToken != nil
-        guard !context.status.hasMemberWithoutV2 else {
+        guard !context.status.peers.hasMemberWithoutV2 else {
             throw CallFailure(Self.unsupportedByMember)
         }
         let byteCount = command.escapedByteCount
@@ -160,7 +160,8 @@ extension RequestRouter {
     private func readKeyV2(
         _ path: V2Path, by client: V2Client
     ) throws(CallFailure) -> V2Response? {
-        guard client.login == nil, context.status.totalBytes > 0, try !auth.isEnabled() else {
+        guard client.login == nil, context.status.published.totalBytes > 0, try !auth.isEnabled()
+        else {
             return nil
         }
         do throws(StorageError) {
@@ -197,7 +198,7 @@ extension RequestRouter {
         _ completion: @escaping (Result<V2Response, RPCStatus>) -> Void,
         _ body: @escaping () throws(CallFailure) -> V2Response
     ) -> (any ServiceCall)? {
-        let isLocal = !isLinearizable || context.status.leadsAsSoleVoter
+        let isLocal = !isLinearizable || context.status.raft.leadsAsSoleVoter
         if isLocal, reads.pacer.runNow({ completion(Result(catching: body).mapError(\.status)) }) {
             return nil
         }
@@ -226,7 +227,7 @@ extension RequestRouter {
 
     /// The number of v2 keys that have expired so far.
     package func expiredKeyCountV2() throws(CallFailure) -> Int64 {
-        guard context.status.totalBytes > 0 else { return 0 }
+        guard context.status.published.totalBytes > 0 else { return 0 }
         return try context.reading { (keys, _) throws(StorageError) in
             try V2Reader(keys.tree).expiredCount()
         }
@@ -258,7 +259,7 @@ extension RequestRouter {
     private func readingV2WithView(
         _ body: (V2Reader) throws(V2Failure) -> V2Response
     ) throws(CallFailure) -> (response: V2Response, view: StoreView) {
-        guard context.status.totalBytes > 0 else { throw CallFailure(.noLeader) }
+        guard context.status.published.totalBytes > 0 else { throw CallFailure(.noLeader) }
         return try context.reading { (keys, view) throws(StorageError) in
             (
                 try respondingV2 { () throws(V2Failure) in

@@ -11,7 +11,7 @@ package import V2Store
 extension RequestRouter {
     /// Looks up a v2 user's password hash, which is empty for an unknown user; returns nil if v2 auth is disabled.
     func userV2(_ name: [UInt8]) throws(CallFailure) -> V2Login? {
-        guard context.status.totalBytes > 0 else { throw CallFailure(.noLeader) }
+        guard context.status.published.totalBytes > 0 else { throw CallFailure(.noLeader) }
         return try context.reading { (keys, _) throws(StorageError) in
             let reader = V2Reader(keys.tree)
             do throws(V2Failure) {
@@ -51,7 +51,7 @@ extension RequestRouter {
     ) -> any ServiceCall {
         let call = callV2(client, completion)
         do throws(CallFailure) {
-            guard !context.status.hasMemberWithoutV2 else {
+            guard !context.status.peers.hasMemberWithoutV2 else {
                 throw CallFailure(Self.usersUnsupportedByMember)
             }
             // Authorize first, so that unauthorized clients cannot cause parsing or hashing.

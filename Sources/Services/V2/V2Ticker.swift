@@ -40,19 +40,19 @@ package final class V2Ticker {
 
     private func check() {
         let now = context.environment.now
-        reportLeader(context.status.leader)
-        let applied = context.status.applied
-        if applied != lastReadIndex, context.status.totalBytes > 0 {
+        reportLeader(context.status.raft.leader)
+        let applied = context.status.published.applied
+        if applied != lastReadIndex, context.status.published.totalBytes > 0 {
             lastReadIndex = applied
             read(now)
         }
-        guard let nextExpiry, let persistedTime, context.status.leader != nil else { return }
+        guard let nextExpiry, let persistedTime, context.status.raft.leader != nil else { return }
         // A new leader's expiry clock starts only with its first v2 command, so the leader sends one at once.
-        let isNewTerm = context.status.term != term
+        let isNewTerm = context.status.raft.term != term
         let time = persistedTime.time + Int64(now.since(persistedTime.seen)) * 1_000_000
-        let isLeading = context.status.leader == context.identity.member
+        let isLeading = context.status.raft.leader == context.identity.member
         // Send nothing to a leader that may run a release without API v2, because it could not execute the command.
-        guard isLeading || !context.status.hasMemberWithoutV2 else { return }
+        guard isLeading || !context.status.peers.hasMemberWithoutV2 else { return }
         let due =
             min(nextExpiry, persistedTime.time + V2Limits.timeLagMax)
             + (isLeading ? 0 : Self.followerDelayNanoseconds)
@@ -60,7 +60,7 @@ package final class V2Ticker {
         let wallClock = context.environment.wallClockNanoseconds
         let hasStepped = !V2Limits.clockErrors.contains((wallClock - time - offset) / 2)
         guard time >= due || isLeading && (isNewTerm || hasStepped) else { return }
-        term = context.status.term
+        term = context.status.raft.term
         var command = V2Command(.expire, V2Path(.keys, names: []))
         command.time = wallClock
         context.environment.submit(

@@ -78,7 +78,7 @@ package final class V2Watches {
         isStream: Bool, begin: (Int64, V2Watch) -> Void, send: @escaping ([UInt8]) -> Bool,
         end: @escaping () -> Void
     ) throws(CallFailure) -> V2Error? {
-        router.context.status.notifyOnNextPublish(loop: router.context.loop)
+        router.context.status.waiters.notifyOnNextPublish(loop: router.context.loop)
         var history: [[UInt8]] = []
         var byteCount = 0
         let response = try router.readingV2(need, by: client) { (reader) throws(V2Failure) in
@@ -159,7 +159,7 @@ package final class V2Watches {
     /// Delivers the events of a newly published state.
     func published() {
         guard !watches.isEmpty else { return }
-        router.context.status.notifyOnNextPublish(loop: router.context.loop)
+        router.context.status.waiters.notifyOnNextPublish(loop: router.context.loop)
         do throws(CallFailure) {
             let shouldContinue = try router.context.reading { (keys, view) throws(StorageError) in
                 // Check permissions inside the read, so that they are at least as new as the events.

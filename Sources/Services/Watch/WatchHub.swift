@@ -425,7 +425,7 @@ package final class WatchHub {
     func header(_ revision: Int64) -> ResponseHeader {
         ResponseHeader(
             clusterID: identity.clusterID, memberID: identity.member.rawValue, revision: revision,
-            raftTerm: status.term.rawValue)
+            raftTerm: status.raft.term.rawValue)
     }
 }
 

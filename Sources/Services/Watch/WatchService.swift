@@ -87,7 +87,7 @@ final class WatchService {
     /// A denied watch fails its whole stream, with a code that makes clients reconnect. Each watch is then authorized
     /// again with the client's current token and permissions.
     private func review() {
-        let mark = context.status.authMark
+        let mark = context.status.published.authMark
         guard reviewedAuthMark != mark else { return }
         reviewedAuthMark = mark
         for stream in hub.streams {

@@ -133,7 +133,7 @@ package final class SourceRelay {
         #if SIMULATION
             if StandbyBug.cutOffLeaderStays.isPlanted { return }
         #endif
-        guard status.leader == member, !links.period.isConnected,
+        guard status.raft.leader == member, !links.period.isConnected,
             host.now >= nextTransfer,
             let volunteer = status.relay.volunteer, volunteer.member != member,
             volunteer.reported.since(links.period.since) >= Self.successionMilliseconds.unreached,
@@ -144,7 +144,7 @@ package final class SourceRelay {
     }
 
     private func reload() -> Bool {
-        let state = (term: status.appliedTerm, index: status.applied)
+        let state = (term: status.published.appliedTerm, index: status.published.applied)
         guard read.map({ $0 != state }) ?? true else { return true }
         do throws(StorageError) {
             record = try reader.read { (keys, _) throws(StorageError) in
@@ -169,7 +169,8 @@ package final class SourceRelay {
     private func report() {
         let isDrained = isHolding && open.values.allSatisfy(\.isProbe)
         let settled = { [open, status] in
-            open.values.lazy.filter(\.isWrite).map(\.sent.revision).min() ?? status.revision
+            open.values.lazy.filter(\.isWrite).map(\.sent.revision).min()
+                ?? status.published.revision
         }
         var hold = isDrained ? record.task.number : 0
         #if SIMULATION
@@ -199,7 +200,7 @@ package final class SourceRelay {
         guard record.relays else { return .notFollowing }
         guard let link = links.ready else { return .unreachable(links.failureText) }
         guard method != .range else { return nil }
-        let hasUsers = status.authMark.isEnabled
+        let hasUsers = status.published.authMark.isEnabled
         // Where the source would check no permission, the copy of its users does not matter.
         if method == .leaseKeepAlive,
             !hasUsers && link.token.isEmpty || link.status?.renewsWithoutPermission == true
@@ -212,7 +213,7 @@ package final class SourceRelay {
         guard link.token.isEmpty || hasUsers else { return .missingUsers }
         // Leases must not expire while the standby is behind.
         guard !method.isRepeatable else { return nil }
-        return status.isOutOfSpace ? .noSpace : isLagging || link.lacksProof ? .lag : nil
+        return status.published.isOutOfSpace ? .noSpace : isLagging || link.lacksProof ? .lag : nil
     }
 
     private func refusal(_ reason: String, code: GRPCCode = .unavailable) -> RequestOutcome {
@@ -236,11 +237,11 @@ package final class SourceRelay {
             guard isPermanent || now.since(pending.queued) >= patience else { return false }
             call.done(
                 refusal("\(obstacle)", code: isPermanent ? .failedPrecondition : .unavailable))
-        } else if let users = call.request.users, users != status.authMark {
+        } else if let users = call.request.users, users != status.published.authMark {
             call.done(.notTaken)
         } else if let link = links.ready {
             var pending = pending
-            (pending.link, pending.sent) = (link, (status.revision, link.token))
+            (pending.link, pending.sent) = (link, (status.published.revision, link.token))
             open[nextNumber] = pending
             if !pending.isProbe { counts.sent += 1 }
             link.send(
@@ -258,8 +259,9 @@ package final class SourceRelay {
         return ExpectedSource(
             clusterID: isRollback ? record.rollback.clusterID : record.sourceClusterID,
             witness: record.witness.lease,
-            term: isRollback ? 0 : record.sourceTerm, revision: isRollback ? 0 : status.revision,
-            hasUsers: status.authMark.isEnabled, proof: proof)
+            term: isRollback ? 0 : record.sourceTerm,
+            revision: isRollback ? 0 : status.published.revision,
+            hasUsers: status.published.authMark.isEnabled, proof: proof)
     }
 
     private func proof() throws(StandbyFailure) -> ExpectedSource.Proof {
@@ -290,7 +292,7 @@ package final class SourceRelay {
             link in open.values.contains { $0.link === link }
         }
         for link in former where link.failure != nil { abandonCalls(on: link) }
-        let local = status.revision
+        let local = status.published.revision
         lag.removeAll { $0.revision <= local }
         guard record.relays, let revision = links.current?.heartbeat?.revision,
             revision > lag.last?.revision ?? local, lag.count < Self.lagCountMax

@@ -86,8 +86,9 @@ final class Rollback {
             return
                 "API v2 has keys with a TTL, which their clients would lose: move those to API v3, or stop them"
         }
-        let isNearQuota = store.status.bytesInUse > (store.options.quotaBytes ?? .max) / 10 * 9
-        return store.status.isOutOfSpace || isNearQuota && compacted > record.keptAfter
+        let isNearQuota =
+            store.status.published.bytesInUse > (store.options.quotaBytes ?? .max) / 10 * 9
+        return store.status.published.isOutOfSpace || isNearQuota && compacted > record.keptAfter
             ? "this cluster lacks the space to keep its history: raise its quota, or free disk space"
             : nil
     }

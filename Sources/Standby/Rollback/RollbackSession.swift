@@ -45,7 +45,7 @@ final class RollbackSession: UrgentWork {
             store, source, number, TargetLeases(source)
         )
         (position, clusterID, users) = (
-            header.revision, header.clusterID, (store.status.authMark, 0)
+            header.revision, header.clusterID, (store.status.published.authMark, 0)
         )
         let wasUsed = store.record.rollback.clusterID == header.clusterID
         settled = store.host.now.advanced(milliseconds: wasUsed ? Self.uncertainMilliseconds : 0)
@@ -185,7 +185,7 @@ final class RollbackSession: UrgentWork {
 
     /// Continues the round, or begins one.
     private func replay(until end: Tick) throws(StandbyFailure) {
-        guard users.ours == store.status.authMark else { throw Self.otherUsers }
+        guard users.ours == store.status.published.authMark else { throw Self.otherUsers }
         let goal = if let goal { goal } else { try readGoal() }
         (self.goal, isClose) = (goal, false)
         try writing { () throws(StandbyFailure) in

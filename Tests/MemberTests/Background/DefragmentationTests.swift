@@ -48,7 +48,7 @@ import Testing
             }
             #expect(isTaken(rig.ask(.txn(TxnRequest(success: deletions)))))
         }
-        let compaction = CompactionRequest(revision: rig.status.revision)
+        let compaction = CompactionRequest(revision: rig.status.published.revision)
         #expect(isTaken(rig.ask(.compact(compaction))))
     }
 
@@ -62,7 +62,7 @@ import Testing
     /// Fills a store to its quota and deletes some keys; returns how many keys it had.
     private static func fillAndThin(_ rig: ReplicaRig) -> Int {
         let count = fill(rig)
-        #expect(rig.status.alarmKinds == 1 << 1)
+        #expect(rig.status.published.alarmKinds == 1 << 1)
         thin(rig, keyCount: count)
         return count
     }
@@ -78,8 +78,8 @@ import Testing
         let count = Self.fillAndThin(rig)
         let hash = try rig.hashKV().hash
         Self.wait(rig)
-        #expect(rig.status.alarmKinds == 0)
-        #expect(rig.status.bytesInUse < QuotaThresholds.defragmentation(Self.quota))
+        #expect(rig.status.published.alarmKinds == 0)
+        #expect(rig.status.published.bytesInUse < QuotaThresholds.defragmentation(Self.quota))
         // And nothing else has changed
         #expect(try rig.hashKV().hash == hash)
         #expect(try rig.integrity() == "ok")
@@ -93,16 +93,16 @@ import Testing
     func needLater() throws {
         let rig = try Self.started()
         var count = 0
-        while rig.status.bytesInUse * 10 < Self.quota * 7, Self.put(rig, from: count) {
+        while rig.status.published.bytesInUse * 10 < Self.quota * 7, Self.put(rig, from: count) {
             count += 100
         }
         Self.thin(rig, keyCount: count)
         Self.wait(rig)
-        let before = rig.status.bytesInUse
+        let before = rig.status.published.bytesInUse
         #expect(before * 2 > Self.quota)
         count = Self.fill(rig, from: count)
         Self.wait(rig)
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
         #expect(Self.put(rig, from: count))
     }
 
@@ -120,13 +120,13 @@ import Testing
             count += 100
         }
         Self.wait(rig)
-        #expect(rig.status.alarmKinds == 1 << 1)
+        #expect(rig.status.published.alarmKinds == 1 << 1)
         // When history is compacted away
-        let compaction = CompactionRequest(revision: rig.status.revision)
+        let compaction = CompactionRequest(revision: rig.status.published.revision)
         #expect(Self.isTaken(rig.ask(.compact(compaction))))
         Self.wait(rig)
         // Then there is space
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
         #expect(Self.put(rig, from: count))
     }
 
@@ -164,7 +164,7 @@ import Testing
         let count = Self.fillAndThin(rig)
         #expect(copy.isTooOld(overlayBytesMax: overlayBytesMax / 16))
         Self.wait(rig)
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
         #expect(Self.put(rig, from: count))
         #expect(copy.isTooOld(overlayBytesMax: overlayBytesMax / 16))
     }
@@ -174,17 +174,17 @@ import Testing
         // Given a compaction that is done, and an alarm that is not over yet
         let rig = try Self.started()
         _ = Self.fillAndThin(rig)
-        let compacted = ReplicaEvent.compacted(revision: rig.status.revision)
+        let compacted = ReplicaEvent.compacted(revision: rig.status.published.revision)
         for _ in 0..<60 where !rig.output.reports.contains(compacted) { rig.settle(after: 10) }
         #expect(rig.output.reports.contains(compacted))
-        #expect(rig.status.alarmKinds == 1 << 1)
+        #expect(rig.status.published.alarmKinds == 1 << 1)
         // When the member restarts
         let again = try ReplicaRig(disk: rig.disk.afterCrash(.everything)) {
             $0.executor.quotaBytes = Self.quota
         }
         again.start()
         Self.wait(again)
-        #expect(again.status.alarmKinds == 0)
+        #expect(again.status.published.alarmKinds == 0)
     }
 
     @Test("defragment: a request defragments at any quota, once per compaction")
@@ -207,16 +207,16 @@ import Testing
             #expect(Self.isTaken(rig.ask(.alarm(request))))
         }
         // When an operator asks for it, then nothing moves while data is corrupt, and all does afterwards
-        let before = rig.status.bytesInUse
+        let before = rig.status.published.bytesInUse
         alarm(.activate)
         call()
-        #expect(rig.status.bytesInUse == before)
+        #expect(rig.status.published.bytesInUse == before)
         alarm(.deactivate)
         Self.wait(rig)
-        #expect(rig.status.bytesInUse * 4 < before * 3)
+        #expect(rig.status.published.bytesInUse * 4 < before * 3)
         // And a second call finds nothing to do
-        let applied = rig.status.applied
+        let applied = rig.status.published.applied
         call()
-        #expect(rig.status.applied == applied)
+        #expect(rig.status.published.applied == applied)
     }
 }

@@ -81,7 +81,7 @@ import Testing
         }
         var rig = try filled { _ in }
         if isNearQuota {
-            let quota = rig.status.bytesInUse * 108 / 100
+            let quota = rig.status.published.bytesInUse * 108 / 100
             rig = try filled {
                 $0.constrain(to: Self.budget)
                 $0.executor.quotaBytes = quota
@@ -90,7 +90,7 @@ import Testing
         let snapshot = try rig.pages.openSnapshot()
         _ = rig.ask(Self.compaction)
         for _ in 0..<10 { rig.settle(after: 25) }
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
         withExtendedLifetime(snapshot) { #expect(isCompacted(rig)) }
     }
 

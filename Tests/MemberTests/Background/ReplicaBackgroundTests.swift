@@ -216,7 +216,7 @@ import TestSupport
             count += 1
         }
         #expect((5..<200).contains(count))
-        #expect(rig.status.alarmKinds == 1 << 1)
+        #expect(rig.status.published.alarmKinds == 1 << 1)
         return rig
     }
 
@@ -248,7 +248,7 @@ import TestSupport
         // When what was deleted is compacted away
         try freeSpace(in: rig)
         // Then the alarm is gone, for everybody
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
         let reported = rig.output.reports.last {
             if case .quotaReached = $0 { true } else { false }
         }
@@ -267,7 +267,7 @@ import TestSupport
         }
         let key: Bytes = "compact_rev_key"
         #expect(isTaken(txn(key, "12")))
-        #expect(rig.status.alarmKinds == 1 << 1)
+        #expect(rig.status.published.alarmKinds == 1 << 1)
         #expect(txn("other", "12") == Self.noSpace)
         #expect(txn(key, Bytes([UInt8](repeating: 0x31, count: 33))) == Self.noSpace)
         #expect(txn(key, "12", and: .put(PutRequest(key: "other"))) == Self.noSpace)
@@ -296,7 +296,7 @@ import TestSupport
         more.start()
         more.settle()
         #expect(isTaken(more.ask(.put("k", ""))))
-        #expect(more.status.alarmKinds == 0)
+        #expect(more.status.published.alarmKinds == 0)
     }
 
     @Test("quota: an alarm that an operator also raised must be cleared manually")
@@ -310,7 +310,7 @@ import TestSupport
         let clear = AlarmRequest(action: .deactivate, memberID: member, alarm: .noSpace)
         #expect(isTaken(rig.ask(.alarm(clear))))
         #expect(isTaken(rig.ask(.put("k", ""))))
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
     }
 
     // Without this, puts continue failing, and no alarm says why.
@@ -319,17 +319,17 @@ import TestSupport
         let rig = try ReplicaRig.started()
         rig.disk.setCapacity(rig.disk.usedBytes + DiskSpaceMonitor.reserveBytes - 1)
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
-        #expect(rig.status.alarmKinds == 1 << 1)
+        #expect(rig.status.published.alarmKinds == 1 << 1)
         let member = ReplicaRig.identity.member.rawValue
         let clear = AlarmRequest(action: .deactivate, memberID: member, alarm: .noSpace)
         #expect(isTaken(rig.ask(.alarm(clear))))
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
-        #expect(rig.status.alarmKinds == 1 << 1)
+        #expect(rig.status.published.alarmKinds == 1 << 1)
         // And it still clears when its cause is gone
         rig.disk.setCapacity(.max)
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
         #expect(isTaken(rig.ask(.put("k", ""))))
     }
 
@@ -341,10 +341,10 @@ import TestSupport
         rig.disk.setCapacity(.max)
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         // The disk has space again, and the quota is as full as it was.
-        #expect(rig.status.alarmKinds == 1 << 1)
+        #expect(rig.status.published.alarmKinds == 1 << 1)
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
         try freeSpace(in: rig)
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
     }
 
     // Alert rules hold the whole file against the quota: without this, they report low space where a fifth is free.
@@ -355,14 +355,16 @@ import TestSupport
         let rig = try ReplicaRig.started { $0.executor.quotaBytes = quota }
         let value = String(repeating: "x", count: 1_000_000)
         for number in 10...40 { #expect(isTaken(rig.ask(.put("k\(number)", value)))) }
-        #expect(rig.status.totalBytes > QuotaThresholds.low(quota))
+        #expect(rig.status.published.totalBytes > QuotaThresholds.low(quota))
         #expect(isTaken(rig.ask(.delete("k10", end: "k17"))))
-        let compaction = CompactionRequest(revision: rig.status.revision)
+        let compaction = CompactionRequest(revision: rig.status.published.revision)
         #expect(isTaken(rig.ask(.compact(compaction))))
         // Then it shrinks to that mark, and no further
         for _ in 0..<8 { rig.settle(after: 10) }
-        #expect(rig.status.totalBytes <= QuotaThresholds.low(quota))
-        let free = (rig.status.totalBytes - rig.status.bytesInUse) / Int64(PageLimits.pageBytes)
+        #expect(rig.status.published.totalBytes <= QuotaThresholds.low(quota))
+        let free =
+            (rig.status.published.totalBytes - rig.status.published.bytesInUse)
+            / Int64(PageLimits.pageBytes)
         #expect(free > ReplicaLimits.freePagesKept)
     }
 
@@ -379,13 +381,13 @@ import TestSupport
         #expect(rig.ask(.put("k", "")) == Self.noSpace)
         // When a fifth of the file is deleted and compacted away
         #expect(isTaken(rig.ask(.delete("k10", end: "k19"))))
-        let compaction = CompactionRequest(revision: rig.status.revision)
+        let compaction = CompactionRequest(revision: rig.status.published.revision)
         #expect(isTaken(rig.ask(.compact(compaction))))
         for _ in 0..<8 { rig.settle(after: 10) }
         while try !rig.checkpointStep(pages: 4096) { rig.settle() }
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
         // Then there is space again
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
         #expect(isTaken(rig.ask(.put("k", ""))))
     }
 

@@ -48,7 +48,7 @@ import Testing
     private func expectEqual(_ cluster: ClusterWorld) {
         let hashes = cluster.rigs.compactMap { $0?.pages.committedState.databaseHash }
         #expect(Set(hashes).count == 1)
-        let marks = cluster.rigs.compactMap { $0?.status.authMark.rawValue }
+        let marks = cluster.rigs.compactMap { $0?.status.published.authMark.rawValue }
         #expect(Set(marks).count == 1 && marks.first.map { $0 & 1 } == 1)
     }
 

@@ -93,11 +93,11 @@ import Transport
         #expect(cluster.ask(leader, .put("b", "1")) == .failure(EtcdError.noSpace.status))
         _ = cluster.ask(leader, .delete("a"))
         #expect(try cluster[leader].content().keys.isEmpty)
-        #expect(cluster[leader].status.alarmKinds == 1 << 1)
+        #expect(cluster[leader].status.published.alarmKinds == 1 << 1)
         cluster[(leader + 1) % 3].disk.setCapacity(.max)
         cluster.run(milliseconds: 2000)
         #expect(cluster.ask(leader, .put("b", "1")) != .failure(EtcdError.noSpace.status))
-        #expect(cluster[leader].status.alarmKinds == 0)
+        #expect(cluster[leader].status.published.alarmKinds == 0)
     }
 
     // Without this, a member that restarts counts its requests from 1 again, and the leader's late response to a
@@ -322,7 +322,8 @@ import Transport
             for request in try WireList<ForwardedRequestFields>(decoding: bytes).elements {
                 follower.replica.receivedResponse(
                     ForwardedResponse(
-                        sequence: request.sequence, index: follower.status.applied.advanced(by: 9),
+                        sequence: request.sequence,
+                        index: follower.status.published.applied.advanced(by: 9),
                         content: .message(responses.next() ?? [])))
             }
         }

@@ -100,7 +100,7 @@ import TestSupport
             return
         }
         let (place, id) = try Self.add(cluster, isLearner: true)
-        #expect(cluster[place].status.isLearner)
+        #expect(cluster[place].status.raft.isLearner)
         #expect(try cluster[place].content().keys["before"] != nil)
         #expect(Self.voters(cluster[place]) == 3)
         let outcome = cluster.ask((leader + 1) % 3, .memberPromote(MemberPromoteRequest(id: id)))
@@ -109,7 +109,7 @@ import TestSupport
             return
         }
         cluster.run(milliseconds: 300)
-        #expect(!cluster[place].status.isLearner)
+        #expect(!cluster[place].status.raft.isLearner)
         for rig in cluster.rigs.compactMap({ $0 }) { #expect(Self.voters(rig) == 4) }
     }
 
@@ -192,10 +192,10 @@ import TestSupport
     func growing() throws {
         let cluster = try ClusterWorld(1)
         _ = try #require(cluster.awaitLeader())
-        #expect(cluster[0].status.leadsAsSoleVoter)
+        #expect(cluster[0].status.raft.leadsAsSoleVoter)
         let (place, _) = try Self.add(cluster, isLearner: false)
         cluster.run(milliseconds: 1000)
-        #expect(!cluster[0].status.leadsAsSoleVoter)
+        #expect(!cluster[0].status.raft.leadsAsSoleVoter)
         #expect(Self.voters(cluster[place]) == 2)
         guard case .response? = cluster.ask(place, .put("two", "1")) else {
             Issue.record("no response")
@@ -219,7 +219,7 @@ import TestSupport
         }
         let place = try cluster.join(id: MemberAddResponse(decoding: bytes).added.id)
         cluster.run(milliseconds: 3000)
-        #expect(Self.voters(cluster[place]) == 4 && !cluster[place].status.isLearner)
+        #expect(Self.voters(cluster[place]) == 4 && !cluster[place].status.raft.isLearner)
         #expect(try cluster[place].content().keys["meanwhile"] != nil)
     }
 
@@ -241,7 +241,7 @@ import TestSupport
         let place = try cluster.join(id: added.id)
         cluster.run(milliseconds: 4000)
         #expect(Self.voters(cluster[leader]) == 3)
-        #expect(!cluster[place].status.isLearner)
+        #expect(!cluster[place].status.raft.isLearner)
         #expect(try cluster[place].content().keys["kept"] != nil)
     }
 
@@ -266,8 +266,8 @@ import TestSupport
         }
         #expect(!found.isEmpty)
         // An alarm of this member alone: CORRUPT would end the writes of all.
-        #expect(rig.status.hasLocalCorruption && rig.status.alarmKinds == 0)
-        #expect(!cluster[leader].status.hasLocalCorruption)
+        #expect(rig.status.corruption.hasLocalCorruption && rig.status.published.alarmKinds == 0)
+        #expect(!cluster[leader].status.corruption.hasLocalCorruption)
         #expect(rig.output.repairs.contains(.pages(found)))
         #expect(rig.replica.failure == nil)
         // The others are not held up.
@@ -289,9 +289,10 @@ import TestSupport
         rig.replica.integrity.noteCorruption(.pages([3, 9]), because: error)
         // 12 was found beside them, and the one asked had no good copy of it.
         rig.replica.pagesRepaired([9, 200], remaining: [3, 12])
-        #expect(rig.replica.corruption == .pages([3, 12]) && rig.status.hasLocalCorruption)
+        #expect(
+            rig.replica.corruption == .pages([3, 12]) && rig.status.corruption.hasLocalCorruption)
         rig.replica.pagesRepaired([3, 12], remaining: [])
-        #expect(rig.replica.corruption == nil && !rig.status.hasLocalCorruption)
+        #expect(rig.replica.corruption == nil && !rig.status.corruption.hasLocalCorruption)
         #expect(rig.output.reports.contains(.repaired(restarts: false)))
         let asked = rig.output.repairs.count
         cluster.run(milliseconds: 3000)
@@ -333,7 +334,7 @@ import TestSupport
         rig.replica.integrity.noteCorruption(.pages([3]), because: error)
         rig.settle(after: 100)
         #expect(rig.output.reports.contains(.corrupt(error)))
-        #expect(rig.status.hasLocalCorruption)
+        #expect(rig.status.corruption.hasLocalCorruption)
         #expect(rig.ask(.put("k", "v")) == .failure(EtcdError.corrupt.status))
     }
 

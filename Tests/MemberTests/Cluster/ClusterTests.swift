@@ -312,7 +312,7 @@ import TestSupport
         cluster.settle()
         // Then each shows its own, until they complete
         func pending() -> [Int] {
-            [leader, followers[0], followers[1]].map { cluster[$0].status.pendingProposals }
+            [leader, followers[0], followers[1]].map { cluster[$0].status.replica.pendingProposals }
         }
         #expect(pending() == [2, 3, 0])
         cluster.cuts = []
@@ -348,7 +348,7 @@ import TestSupport
         follower.send(.subscribe(true))
         cluster.settle()
         for number in 0..<30 { _ = cluster.ask(leader, .put("k", "\(number)")) }
-        let revision = cluster[leader].status.revision
+        let revision = cluster[leader].status.published.revision
         _ = cluster.ask(leader, .compact(CompactionRequest(revision: revision)))
         let isDone = try cluster[leader].read { (reader, _) throws(StorageError) in
             try MetaTable(connection: reader.connection).hasRemovedRows(through: revision)

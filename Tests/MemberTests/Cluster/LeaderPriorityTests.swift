@@ -101,9 +101,9 @@ import Testing
         let world = try world()
         world.cuts = [.init(from: 0, to: 2), .init(from: 2, to: 0)]
         #expect(time(until: 1, leads: world) < 3000)
-        let term = world[1].status.term
+        let term = world[1].status.raft.term
         world.run(milliseconds: 10 * Self.unit)
-        #expect(world[1].status.term == term && world[2].status.health == MemberHealth())
+        #expect(world[1].status.raft.term == term && world[2].status.health == MemberHealth())
         world.cuts = []
         #expect(time(until: 0, leads: world) < 5 * Self.unit)
     }
@@ -140,9 +140,9 @@ import Testing
         let world = try world()
         world.writeMilliseconds[0] = 800
         stop(world)
-        let term = world[2].status.term
+        let term = world[2].status.raft.term
         world.run(milliseconds: 10 * Self.unit)
-        #expect(world.leader == 2 && world[2].status.term == term)
+        #expect(world.leader == 2 && world[2].status.raft.term == term)
     }
 
     @Test("a leader that stops passes over a preferred member that is catching up")

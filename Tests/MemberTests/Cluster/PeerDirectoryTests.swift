@@ -92,11 +92,11 @@ import Testing
         directory.set([1, 2, 3].map(Self.row), removed: [])
         #expect(try Self.word(of: directory, to: 3) == .running)
         // It was elected, but its table is still the old one.
-        (status.term, status.leader) = (2, 1)
+        (status.raft.term, status.raft.leader) = (2, 1)
         #expect(try Self.word(of: directory, to: 3) == .running)
         var state = StoreState.empty
         state.term = 2
-        status.publish(state, freePages: 0)
+        status.published.publish(state, freePages: 0)
         #expect(try Self.word(of: directory, to: 3) == .admits)
         #expect(
             !BootstrapVerdict.allowsVoting([.running, .none])
@@ -186,7 +186,7 @@ import Testing
             [Self.row(1)], ownID: 1, isBootstrapping: false, status: status)
         directory.set([Self.row(1), Self.row(2)], removed: [])
         for (leader, mayBeOld) in [(nil, true), (2, true), (1, false)] as [(MemberID?, Bool)] {
-            status.leader = leader
+            status.raft.leader = leader
             let response = try #require(
                 directory.respond(to: BootstrapRequest(), by: Self.identity))
             #expect(try BootstrapResponse(decoding: response.encoded()).mayBeStale == mayBeOld)
@@ -211,9 +211,9 @@ import Testing
         let directory = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: true, status: status)
         directory.set([Self.row(1), Self.row(2)], removed: [7])
-        status.leader = 2
+        status.raft.leader = 2
         #expect(directory.admits(Self.hello(3)) != .accept)
-        status.leader = nil
+        status.raft.leader = nil
         // Without data of its own this member can't tell, and takes the log from it alone.
         #expect(directory.admits(Self.hello(3, channel: .forward)) != .accept)
         #expect(directory.admits(Self.hello(3, channel: .snapshot)) != .accept)
@@ -223,9 +223,9 @@ import Testing
         #expect(directory.admits(Self.hello(3, incarnation: 0, channel: .forward)) != .accept)
         #expect(directory.admits(Self.hello(3, incarnation: 0)) == .accept)
         // A peer with a certificate but without the cluster's data is not a member.
-        status.incarnation = 0xF1
+        status.replica.incarnation = 0xF1
         #expect(directory.admits(Self.hello(3, incarnation: 0xF2)) != .accept)
-        status.note(last: EntryID(term: Term(2), index: LogIndex(9)))
+        status.raft.note(last: EntryID(term: Term(2), index: LogIndex(9)))
         #expect(directory.admits(Self.hello(3, incarnation: 0)) != .accept)
         // Nor does one with older data know of members that this one does not.
         #expect(directory.admits(Self.hello(3, last: 8)) != .accept)
@@ -234,7 +234,7 @@ import Testing
         #expect(directory.members.map(\.id) == [1, 2])
         #expect(directory.admits(Self.hello(7)) != .accept)
         // It leads: an older table that lacks it does not cut it off, and it may connect again.
-        status.leader = 3
+        status.raft.leader = 3
         directory.set([Self.row(1)], removed: [2, 7])
         #expect(directory.isProvisionalPeer(3) && directory.admits(Self.hello(3)) == .accept)
         // Once it is in the table it is no longer an unknown peer.
@@ -251,7 +251,7 @@ import Testing
             [Self.row(1), Self.row(2), Self.row(3)], ownID: 1, isBootstrapping: false,
             status: status)
         directory.set([Self.row(1), Self.row(2), Self.row(3)], removed: [])
-        status.note(last: EntryID(term: Term(2), index: LogIndex(9)))
+        status.raft.note(last: EntryID(term: Term(2), index: LogIndex(9)))
         func urls(_ id: UInt64) -> [String] {
             directory.peersToDial.first { $0.id == id }?.peerURLs ?? []
         }
@@ -259,7 +259,7 @@ import Testing
         // Nor is an old copy believed before there is an incarnation, during an upgrade.
         #expect(directory.admits(Self.hello(2, incarnation: 0, last: 7, port: 9000)) == .accept)
         #expect(urls(2) == old && !directory.isProvisionalPeer(2))
-        status.incarnation = 0xF1
+        status.replica.incarnation = 0xF1
         // An old copy of one that moved, which may still start, knows nothing newer.
         #expect(directory.admits(Self.hello(2, last: 7, port: 9000)) == .accept)
         #expect(urls(2) == old && !directory.isProvisionalPeer(2))
@@ -267,7 +267,7 @@ import Testing
         #expect(urls(2) == old + ["http://127.0.0.1:9000"] && directory.isProvisionalPeer(2))
         #expect(directory.members.first { $0.id == 2 }?.peerURLs == old)
         // It leads, and an older table does not cut it off.
-        status.leader = 2
+        status.raft.leader = 2
         directory.set([Self.row(1), Self.row(2)], removed: [3])
         #expect(urls(2) == old + ["http://127.0.0.1:9000"])
         // Once the table has the address nothing is left to add.
@@ -301,7 +301,7 @@ import Testing
         let status = SharedStatus()
         let directory = PeerDirectory(
             [1, 2, 4, 5].map(Self.row), ownID: 5, isBootstrapping: false, status: status)
-        status.leader = 2
+        status.raft.leader = 2
         #expect(directory.admits(Self.hello(4)) == .accept)
         // As the cluster was before 4 and 5 were added, and 3 was removed.
         directory.set([1, 2, 3].map(Self.row), removed: [])
@@ -327,7 +327,7 @@ import Testing
         let directory = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: false, status: status)
         directory.set([Self.row(1), Self.row(2)], removed: [7])
-        status.incarnation = 0xF1
+        status.replica.incarnation = 0xF1
         #expect(
             directory.removalRefusal(of: Self.hello(7))?.contains("member 7 was removed") == true)
         #expect(directory.removalRefusal(of: Self.hello(7, incarnation: 0xF2)) == nil)
@@ -345,8 +345,8 @@ import Testing
         let status = SharedStatus()
         let directory = PeerDirectory(
             [1, 2, 3].map(Self.row), ownID: 1, isBootstrapping: false, status: status)
-        status.incarnation = 0xF1
-        status.note(last: EntryID(term: Term(2), index: LogIndex(9)))
+        status.replica.incarnation = 0xF1
+        status.raft.note(last: EntryID(term: Term(2), index: LogIndex(9)))
         func isMet(_ id: UInt64) -> Bool {
             directory.admits(Self.hello(id, last: 7, port: 9000)) == .accept
                 && directory.isProvisionalPeer(MemberID(id))
@@ -358,9 +358,9 @@ import Testing
         learner.role = .learner
         directory.set([Self.row(1), Self.row(2), learner], removed: [])
         #expect(!isMet(3))
-        status.leader = 1
+        status.raft.leader = 1
         #expect(!isMet(2))
-        status.leader = nil
+        status.raft.leader = nil
         #expect(isMet(2))
         let urls = directory.peersToDial.first { $0.id == 2 }?.peerURLs
         #expect(urls == ["http://127.0.0.1:2382", "http://127.0.0.1:9000"])

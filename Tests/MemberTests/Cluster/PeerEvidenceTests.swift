@@ -79,7 +79,7 @@ import Testing
         for _ in 0..<3 { _ = rig.ask(.put(PutRequest(key: "k", value: "v"))) }
         let restarted = try ReplicaRig(disk: rig.disk.afterCrash(.everything))
         let status = SharedStatus()
-        status.incarnation = 0xB
+        status.replica.incarnation = 0xB
         let directory = PeerDirectory(
             StoredIdentity(Self.identity, initialMembers: [Self.row(1)]),
             beginningWith: restarted.store, status: status)
@@ -148,7 +148,7 @@ import Testing
         let status = SharedStatus()
         let directory = PeerDirectory(
             [Self.row(1), Self.row(2)], ownID: 1, isBootstrapping: false, status: status)
-        status.migration = 5
+        status.handshake.migration = 5
         var hello = Self.hello()
         for (migration, isAdmitted) in [(0, true), (5, true), (6, false)] as [(UInt64, Bool)] {
             hello.history.migration = migration

@@ -49,10 +49,10 @@ import TestSupport
             disk.spoil("data/db", offset..<offset + 4096)
         }
         let member = try ReplicaRig(disk: disk)
-        member.status.readErrors = errors
+        member.status.corruption.readErrors = errors
         let fetch = SnapshotFetch(
             .everything, of: member.store.pages, member.store.log, disk: disk,
-            directory: ReplicaRig.directory, status: member.status
+            directory: ReplicaRig.directory, status: member.status.corruption
         ) { _ in }
         do {
             guard case .request(let request) = try fetch.begin() else { return .postponed }

@@ -65,10 +65,10 @@ import Testing
         "a new cluster takes the newest format, and an existing one keeps its own until it is raised"
     )
     func newAndExisting() throws {
-        #expect(try started().status.format == .newest)
+        #expect(try started().status.published.format == .newest)
         let old = try ReplicaRig.started()
         _ = old.ask(.put(PutRequest(key: "k", value: Self.text)))
-        #expect(try ask(old, for: 2).refusing == ["m"] && old.status.format == .plain)
+        #expect(try ask(old, for: 2).refusing == ["m"] && old.status.published.format == .plain)
         let upgraded = try ReplicaRig(disk: old.disk.afterCrash(.nothing)) {
             $0.executor.acceptedFormat = .newest
         }
@@ -95,7 +95,8 @@ import Testing
         #expect(try ask(rig, for: 1).target == 1)
         for _ in 0..<5 { idle(rig) }
         let paused = try ask(rig, for: 0)
-        #expect(paused.current == 2 && paused.lacksSpace && rig.status.bytesInUse < 400_000)
+        #expect(
+            paused.current == 2 && paused.lacksSpace && rig.status.published.bytesInUse < 400_000)
         #expect(try ask(rig, for: 2).target == 2)
         for _ in 0..<5 { idle(rig) }
         #expect(try count("log WHERE typeof(val) = 'blob'", in: rig) == 0)
@@ -217,7 +218,7 @@ import Testing
         #expect(
             rig.ask(.deleteRange(DeleteRangeRequest(key: "a", rangeEnd: "c")))
                 == .failure(EtcdError.requestTooLarge.status))
-        #expect(rig.status.revision == 3)
+        #expect(rig.status.published.revision == 3)
         _ = rig.ask(.deleteRange(DeleteRangeRequest(key: "a", rangeEnd: "b")))
         #expect(try rig.content().keys.count == 10_400)
     }

@@ -87,7 +87,7 @@ import Testing
         #expect(spares(world) == [0])
         try world.start(0, initialMembers: 4)
         world.run(milliseconds: 8000)
-        #expect(spares(world) == [0] && world[0].status.isLearner)
+        #expect(spares(world) == [0] && world[0].status.raft.isLearner)
     }
 
     @Test("a voter in a crash loop is replaced")

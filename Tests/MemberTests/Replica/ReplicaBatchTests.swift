@@ -203,7 +203,7 @@ import TestSupport
         #expect(rig.replica.corruption != nil)
         let pause = ReplicaLimits.failedWorkPauseMilliseconds
         rig.settle(after: pause)
-        #expect(rig.status.isCorrupt)
+        #expect(rig.status.published.isCorrupt)
         // And neither does any where an operator has ended the alarm, and compaction tries again
         let alarm = AlarmRequest(
             action: .deactivate, memberID: ReplicaRig.identity.member.rawValue, alarm: .corrupt)

@@ -78,7 +78,7 @@ import TestSupport
     ) throws {
         rig.start()
         rig.settle()
-        guard rig.status.leadsAsSoleVoter else { return }
+        guard rig.status.raft.leadsAsSoleVoter else { return }
         try onResponse(nil)
         for (number, group) in zip(groups.indices, groups) {
             let tickets = group.map { rig.send($0) }
@@ -120,7 +120,7 @@ import TestSupport
         #expect(rig.pages.committedState == first, what)
         rig.start()
         rig.settle()
-        #expect(rig.status.leadsAsSoleVoter, what)
+        #expect(rig.status.raft.leadsAsSoleVoter, what)
         let content = try rig.content()
         let place = try #require(milestones.lastIndex { $0.model == content }, what)
         #expect(place >= acknowledged, what)

@@ -79,7 +79,7 @@ import TestSupport
         rig.settle()
         #expect(try rig.content().keys.isEmpty)
         #expect(try rig.content().revision == 3)
-        #expect(rig.status.leases == 0)
+        #expect(rig.status.replica.leases == 0)
     }
 
     // Without this, the time of what is due lies in the past, and the loop takes one turn after the other.
@@ -461,11 +461,11 @@ import TestSupport
         let count = ReplicaLimits.expiredLeasesPerBatchMax + 30
         for id in 1...count { rig.send(.leaseGrant(LeaseGrantRequest(ttl: 5, id: Int64(id)))) }
         rig.settle()
-        #expect(rig.status.leases == count)
+        #expect(rig.status.replica.leases == count)
         rig.settle(after: 5_000)
-        #expect(rig.status.leases == 30)
+        #expect(rig.status.replica.leases == 30)
         rig.settle(after: ReplicaLimits.leaseCheckMilliseconds)
-        #expect(rig.status.leases == 0)
+        #expect(rig.status.replica.leases == 0)
         #expect(try rig.content().leases.isEmpty)
     }
 

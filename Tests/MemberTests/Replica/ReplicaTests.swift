@@ -26,7 +26,7 @@ import TestSupport
         // Then no response is sent, not even the refusal: it depends on uncommitted state
         #expect(rig.output.messages.isEmpty)
         #expect(try rig.content().keys.isEmpty)
-        #expect(rig.status.pendingProposals == 2)
+        #expect(rig.status.replica.pendingProposals == 2)
         // When it is saved
         #expect(rig.save())
         // Then all of it leaves
@@ -244,11 +244,11 @@ import TestSupport
             for ticket in reported + 1...saved.rawValue {
                 rig.replica.saved(through: LogTicket(ticket))
                 rig.turn()
-                if rig.status.leadsAsSoleVoter { #expect(try rig.content().keys.isEmpty) }
+                if rig.status.raft.leadsAsSoleVoter { #expect(try rig.content().keys.isEmpty) }
             }
             reported = saved.rawValue
         }
-        #expect(rig.status.leadsAsSoleVoter)
+        #expect(rig.status.raft.leadsAsSoleVoter)
     }
 
     @Test("start: lease queries wait for a leader, reads for the first commit")
@@ -262,10 +262,10 @@ import TestSupport
             now: Tick(milliseconds: rig.now))
         #expect(rig.output.outcome(of: early) == nil)
         rig.start()
-        #expect(!rig.status.leadsAsSoleVoter)
+        #expect(!rig.status.raft.leadsAsSoleVoter)
         #expect(!rig.output.reports.contains(.readable))
         rig.settle()
-        #expect(rig.status.leadsAsSoleVoter)
+        #expect(rig.status.raft.leadsAsSoleVoter)
         #expect(rig.output.outcome(of: early) != nil)
         #expect(rig.output.reports.contains(.becameLeader(term: 1)))
         #expect(rig.output.reports.contains(.readable))
@@ -324,7 +324,7 @@ import TestSupport
         }
         #expect(rig.output.outcome(of: read) == stopped || rig.output.readable == [read])
         #expect(rig.output.outcomes.allSatisfy { $0.outcome == stopped })
-        #expect(!rig.status.leadsAsSoleVoter)
+        #expect(!rig.status.raft.leadsAsSoleVoter)
         #expect(rig.replica.failure != nil)
         #expect(rig.replica.nextWake == nil)
         #expect(try rig.content().keys.isEmpty)
@@ -352,7 +352,7 @@ import TestSupport
             return
         }
         #expect(try rig.content().keys.isEmpty)
-        #expect(rig.status.alarmKinds == 1 << 1)
+        #expect(rig.status.published.alarmKinds == 1 << 1)
         // When there is space again
         rig.disk.setCapacity(.max)
         rig.settle(after: DiskSpaceMonitor.checkMilliseconds)
@@ -361,7 +361,7 @@ import TestSupport
             Issue.record("a put was refused")
             return
         }
-        #expect(rig.status.alarmKinds == 0)
+        #expect(rig.status.published.alarmKinds == 0)
         #expect(rig.output.reports.suffix(2) == [.diskFull(true), .diskFull(false)])
     }
 

@@ -105,7 +105,7 @@ import TestSupport
             world.fillDisk()
             world.put("\(round)", "again", "and again")
             world.run(milliseconds: 2000)
-            #expect(!world.follower.status.isStalled)
+            #expect(!world.follower.status.appends.isStalled)
             world.fillDisk(false)
             world.run(milliseconds: 1000)
         }
@@ -118,8 +118,8 @@ import TestSupport
     @Test("a stalled member refuses requests that it could not complete, and forwards the rest")
     func refusals() throws {
         let rig = try RouterRig()
-        rig.rig.status.leadsAsSoleVoter = false
-        rig.rig.status.isStalled = true
+        rig.rig.status.raft.leadsAsSoleVoter = false
+        rig.rig.status.appends.isStalled = true
         func status(_ method: Method, _ message: [UInt8]) -> RPCStatus? {
             rig.call(method, message).status
         }

@@ -82,7 +82,7 @@ final class MemberObserver: Sendable {
         (self.memory, self.leaderChangeFile) = (memory, leaderChangeFile)
         (restartChecker, shownSettings) = (RestartChecker(check), check.source?.shown ?? [])
         metrics.restart.bind(restartChecker)
-        space = SpaceObserver(check.running, status)
+        space = SpaceObserver(check.running, status.published)
         dataDirectory = Configuration.absolutePath(check.running.dataDirectory)
         (configuration, identity, self.status) = (check.running, check.store.identity, status)
         (self.metrics, self.activity, self.sink) = (metrics, activity, sink)
@@ -102,7 +102,7 @@ final class MemberObserver: Sendable {
     }
 
     func note(_ decision: OversizedBatch.Decision, onBatchAt index: LogIndex) {
-        let entry = EntryID(term: status.term, index: index)
+        let entry = EntryID(term: status.raft.term, index: index)
         state.withLock { $0.refusedEntry = decision == .refuse ? entry : nil }
         if decision == .wait { memory?.clients.record(.tooLarge, client: "the leader") }
     }
@@ -111,8 +111,8 @@ final class MemberObserver: Sendable {
     func sample() {
         let sample = LoadHistory.Sample(
             milliseconds: MonotonicClock.now.milliseconds, requests: metrics.requests.total,
-            fsyncs: metrics.disk.walFsyncSeconds.total, databaseBytes: status.totalBytes,
-            committed: status.committed.rawValue,
+            fsyncs: metrics.disk.walFsyncSeconds.total, databaseBytes: status.published.totalBytes,
+            committed: status.raft.committed.rawValue,
             refusedConnections: metrics.network.connectionsRefused.value)
         state.withLock { $0.history.add(sample) }
         refresh()
@@ -193,32 +193,39 @@ final class MemberObserver: Sendable {
     }
 
     private func addStatus(to report: inout MemberReport) {
-        report.incarnationDigest = status.incarnation == 0 ? 0 : digest(of: "")
-        (report.term, report.leader) = (status.term.rawValue, status.leader?.rawValue ?? 0)
-        (report.lastTerm, report.lastIndex) = (
-            status.last.term.rawValue, status.last.index.rawValue
+        report.incarnationDigest = status.replica.incarnation == 0 ? 0 : digest(of: "")
+        (report.term, report.leader) = (
+            status.raft.term.rawValue, status.raft.leader?.rawValue ?? 0
         )
-        (report.committed, report.applied) = (status.committed.rawValue, status.applied.rawValue)
-        report.revision = status.revision
-        report.compactedRevision = max(0, status.compactedRevision)
+        (report.lastTerm, report.lastIndex) = (
+            status.raft.last.term.rawValue, status.raft.last.index.rawValue
+        )
+        (report.committed, report.applied) = (
+            status.raft.committed.rawValue, status.published.applied.rawValue
+        )
+        report.revision = status.published.revision
+        report.compactedRevision = max(0, status.published.compactedRevision)
         report.lastCompaction = Int64(metrics.mvcc.compactionLastSeconds.value)
-        (report.databaseBytes, report.bytesInUse) = (status.totalBytes, status.bytesInUse)
-        report.desiredSize = Int64(status.desiredSize)
-        report.diskWaitMilliseconds = Int64(status.oldestSave.map(MonotonicClock.now.since) ?? 0)
+        (report.databaseBytes, report.bytesInUse) = (
+            status.published.totalBytes, status.published.bytesInUse
+        )
+        report.desiredSize = Int64(status.members.desiredSize)
+        report.diskWaitMilliseconds = Int64(
+            status.saves.oldestSave.map(MonotonicClock.now.since) ?? 0)
         for (kind, name) in [(AlarmType.noSpace, "NOSPACE"), (AlarmType.corrupt, "CORRUPT")]
-        where status.alarmKinds & 1 << UInt8(kind.rawValue) != 0 {
+        where status.published.alarmKinds & 1 << UInt8(kind.rawValue) != 0 {
             report.alarms.append(name)
         }
         let health = status.health
         report.state = health.state
         report.set(.turnsClientsAway, if: health.turnsClientsAway)
-        report.set(.diskFull, if: status.isDiskFull)
-        report.set(.corrupt, if: status.hasLocalCorruption)
-        report.set(.stalled, if: status.isStalled)
-        report.set(.hung, if: status.hungLoop != nil)
+        report.set(.diskFull, if: status.resources.isDiskFull)
+        report.set(.corrupt, if: status.corruption.hasLocalCorruption)
+        report.set(.stalled, if: status.appends.isStalled)
+        report.set(.hung, if: status.threads.hungLoop != nil)
         report.set(.receivingSnapshot, if: metrics.peers.isReceivingSnapshot)
         let lackedSpaceAt = metrics.peers.lackedSnapshotSpaceAt.withLock { $0 }
-        report.set(.lacksSnapshotSpace, if: lackedSpaceAt == status.applied)
+        report.set(.lacksSnapshotSpace, if: lackedSpaceAt == status.published.applied)
     }
 
     private func addSettings(to report: inout MemberReport) {
@@ -236,7 +243,7 @@ final class MemberObserver: Sendable {
         report.set(.failsOverFast, if: configuration.fastFailover && configuration.preVote)
         report.set(
             .compactsAutomatically,
-            if: configuration.autoCompaction != .off || status.access != .readWrite)
+            if: configuration.autoCompaction != .off || status.published.access != .readWrite)
         report.set(.hasManualMembership, if: !configuration.allowsAutomaticJoin)
         report.leaderPriority = configuration.leaderPriority
         report.failureDomain = configuration.failureDomain
@@ -271,7 +278,9 @@ final class MemberObserver: Sendable {
         report.lastBackup = max(state.snapshots.time, Int64(metrics.backup?.lastSeconds.value ?? 0))
         addArchive(to: &report)
         if let entry = state.refusedEntry {
-            report.set(.refusesBatch, if: entry.term == status.term && entry.index > status.applied)
+            report.set(
+                .refusesBatch,
+                if: entry.term == status.raft.term && entry.index > status.published.applied)
         }
         report.set(.backupFailing, if: state.backups.isFailing)
         report.set(.uploadFailing, if: state.uploads.isFailing)
@@ -298,7 +307,8 @@ final class MemberObserver: Sendable {
     /// The archive progress to send to peers each second; nil unless this member is the leader or the archive's writer.
     var archiveReport: MemberReport? {
         let progress = metrics.archive.progress ?? .empty
-        guard status.leader == identity.member || progress.writer == identity.member.rawValue else {
+        guard status.raft.leader == identity.member || progress.writer == identity.member.rawValue
+        else {
             return nil
         }
         return MemberReport(id: identity.member.rawValue, archive: progress)
@@ -314,7 +324,7 @@ final class MemberObserver: Sendable {
     /// A hash of `text` keyed with the incarnation, so that all members agree on it but outsiders cannot guess the
     /// text.
     private func digest(of text: String) -> UInt64 {
-        let hash = SHA256.of(Array("\(status.incarnation) \(text)".utf8))
+        let hash = SHA256.of(Array("\(status.replica.incarnation) \(text)".utf8))
         return hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 }

@@ -13,13 +13,13 @@ internal import Synchronization
 
 /// Tracks this member's space usage; thread-safe.
 final class SpaceObserver: Sendable {
-    private let status: SharedStatus
+    private let status: PublishedStatus
     /// The data directory, then the WAL's if it is set.
     private let directories: [String]
     private let history: Mutex<SpaceHistory>
     private let latest = Mutex<SpaceReport?>(nil)
 
-    init(_ configuration: Configuration, _ status: SharedStatus) {
+    init(_ configuration: Configuration, _ status: PublishedStatus) {
         self.status = status
         directories = [configuration.dataDirectory, configuration.walDirectory]
             .filter { !$0.isEmpty }.map { Configuration.absolutePath($0) }

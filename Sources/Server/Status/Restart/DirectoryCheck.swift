@@ -13,7 +13,7 @@ final class DirectoryCheck: Sendable {
     let identity: Identity
     private let folder: String
     private let logFolder: String
-    let status: SharedStatus
+    let status: PublishedStatus
     /// Weak, so that a blocked check does not keep the files of a stopped member open.
     private weak let log: LogStore?
     /// The identities of the files that stay open, by name; another file at the same path lacks the later writes.
@@ -21,7 +21,8 @@ final class DirectoryCheck: Sendable {
 
     private static let openNames = ["db", FileName.sideFile, "db.meta"]
 
-    init(_ directory: DataDirectory, of identity: Identity, log: LogStore, status: SharedStatus) {
+    init(_ directory: DataDirectory, of identity: Identity, log: LogStore, status: PublishedStatus)
+    {
         self.status = status
         (self.identity, self.log, folder, logFolder) = (
             identity, log, directory.path, directory.logPath
