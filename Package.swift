@@ -13,7 +13,7 @@ let strict: [SwiftSetting] = [
 // The modules that the simulator runs. They exclude networking and logging, so a harness does not build those.
 let simulated: [Target.Dependency] = [
     "Raft", "Storage", "Calls", "Bolt", "Etcd", "Member", "Query", "Services", "Settings",
-    "Offline", "Formatting", "V2Store", "Backup",
+    "Offline", "Formatting", "V2Store", "Backup", "BinarySearch",
 ]
 
 let fuzzed: [Target.Dependency] = [
@@ -87,11 +87,13 @@ let package = Package(
         .target(name: "CProcess", path: "Sources/CProcess"),
         // JSON, times and quantities as text. It imports nothing.
         .target(name: "Formatting", path: "Sources/Formatting", swiftSettings: strict),
+        // The one binary search. It imports nothing.
+        .target(name: "BinarySearch", path: "Sources/BinarySearch", swiftSettings: strict),
         .target(name: "Raft", path: "Sources/Raft", swiftSettings: strict),
         .target(
             name: "Storage",
             dependencies: [
-                "CSQLite", "CLZ4", "CChecksum", "CFileSystem",
+                "CSQLite", "CLZ4", "CChecksum", "CFileSystem", "BinarySearch",
                 .product(name: "DequeModule", package: "swift-collections"),
             ],
             path: "Sources/Storage", swiftSettings: strict),
@@ -116,7 +118,7 @@ let package = Package(
             path: "Sources/Transport", swiftSettings: strict),
         .target(name: "Bolt", path: "Sources/Bolt", swiftSettings: strict),
         .target(
-            name: "Etcd", dependencies: ["Calls", "Formatting", "COpenSSL"],
+            name: "Etcd", dependencies: ["Calls", "Formatting", "COpenSSL", "BinarySearch"],
             path: "Sources/Etcd",
             swiftSettings: strict),
         // The tree, users and expiry of etcd's API v2.
@@ -127,7 +129,7 @@ let package = Package(
             name: "Member",
             dependencies: [
                 "Raft", "Storage", "Calls", "Etcd", "Bolt", "Formatting", "V2Store", "COpenSSL",
-                "CCrypt",
+                "CCrypt", "BinarySearch",
                 .product(name: "DequeModule", package: "swift-collections"),
             ],
             path: "Sources/Member", swiftSettings: strict),
@@ -137,7 +139,9 @@ let package = Package(
             swiftSettings: strict),
         .target(
             name: "Services",
-            dependencies: ["Member", "Raft", "Storage", "Calls", "Etcd", "Query", "V2Store"],
+            dependencies: [
+                "Member", "Raft", "Storage", "Calls", "Etcd", "Query", "V2Store", "BinarySearch",
+            ],
             path: "Sources/Services", swiftSettings: strict),
         .target(
             name: "Settings",
@@ -149,7 +153,7 @@ let package = Package(
             name: "Offline",
             dependencies: [
                 "Settings", "Member", "Machine", "Raft", "Storage", "Etcd", "Bolt", "CChecksum",
-                "CZlib", "CLZ4", "CSQLite", "Formatting", "V2Store",
+                "CZlib", "CLZ4", "CSQLite", "Formatting", "V2Store", "BinarySearch",
             ],
             path: "Sources/Offline", swiftSettings: strict),
         // Writes scheduled snapshots and the archive, and rebuilds past states from them.
@@ -157,7 +161,7 @@ let package = Package(
             name: "Backup",
             dependencies: [
                 "Offline", "Settings", "Member", "Machine", "Raft", "Storage", "Etcd", "Bolt",
-                "Formatting",
+                "Formatting", "BinarySearch",
             ],
             path: "Sources/Backup", swiftSettings: strict),
         // Follows a source cluster. It is deterministic: the server and the tests supply time and connections.
@@ -201,22 +205,18 @@ let package = Package(
             swiftSettings: strict,
             // Bind symbols at load time, so that an outdated library fails at startup, not at a later call.
             linkerSettings: [.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "now"])]),
-        // Responses as clients read them, for the simulator, the testbed and tests.
-        .target(
-            name: "EtcdResponses", dependencies: ["Etcd"], path: "Simulation/Responses",
-            swiftSettings: strict),
         // The timeline and the syntax of scenarios, for the simulator and the testbed.
         .target(name: "SimulationShared", path: "Simulation/Shared", swiftSettings: strict),
         // The simulator is built with testing enabled, because it uses the server's internals: see the Makefile.
         .target(
             name: "Simulation",
-            dependencies: simulated + ["EtcdResponses", "SimulationShared", "Lab"],
+            dependencies: simulated + ["SimulationShared", "Lab"],
             path: "Simulation",
-            exclude: ["Responses", "Shared", "Run", "Main", "Example", "Scenarios", "Ledger.md"],
+            exclude: ["Shared", "Run", "Main", "Example", "Scenarios", "Ledger.md"],
             swiftSettings: strict),
         // Experiments on failover. It needs only the core and Formatting, so that a researcher builds it in seconds.
         .target(
-            name: "Lab", dependencies: ["Raft", "Formatting"], path: "Lab",
+            name: "Lab", dependencies: ["Raft", "Formatting", "BinarySearch"], path: "Lab",
             exclude: ["Example", "Experiments", "Processes", "Run"], swiftSettings: strict),
         .executableTarget(
             name: "martlet-lab", dependencies: ["Lab"], path: "Lab/Run", swiftSettings: strict),
@@ -236,7 +236,7 @@ let package = Package(
         .executableTarget(
             name: "martlet-testbed",
             dependencies: [
-                "Calls", "Etcd", "EtcdResponses", "Lab", "Machine", "Raft", "SimulationShared",
+                "Calls", "Etcd", "Lab", "Machine", "Raft", "SimulationShared",
                 "Transport", "Formatting", "CNGHTTP2", "CTestbed",
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOEmbedded", package: "swift-nio"),
@@ -262,7 +262,7 @@ package.targets += [
         name: "TestSupport", dependencies: ["Storage"], path: "Tests/Support/Disk",
         swiftSettings: strict),
     .target(
-        name: "EtcdTestSupport", dependencies: ["Bolt", "Etcd", "EtcdResponses"],
+        name: "EtcdTestSupport", dependencies: ["Bolt", "Etcd"],
         path: "Tests/Support/Etcd", swiftSettings: strict),
     .target(
         name: "MemberTestSupport", dependencies: ["Services", "EtcdTestSupport", "TestSupport"],
@@ -275,6 +275,7 @@ package.targets += [
         swiftSettings: strict),
 
     tests(of: "Backup", using: ["MemberTestSupport"]),
+    tests(of: "BinarySearch"),
     tests(of: "Bolt", using: ["MemberTestSupport"]),
     tests(of: "Calls"),
     tests(of: "Commands"),
@@ -345,8 +346,7 @@ if Context.environment["MARTLET_FUZZ"] != nil {
 // are not above.
 if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
     let busy = [
-        "Raft", "Storage", "Calls", "Etcd", "Bolt", "Member", "Services", "EtcdResponses",
-        "RaftTestSupport",
+        "Raft", "Storage", "Calls", "Etcd", "Bolt", "Member", "Services", "RaftTestSupport",
         "Simulation", "TestSupport", "Formatting", "V2Store", "Backup",
     ]
     for target in package.targets where busy.contains(target.name) {
