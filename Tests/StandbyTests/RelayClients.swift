@@ -119,7 +119,7 @@ final class RelayClients {
     private func takeEvents() throws {
         guard let (_, call, takenCount) = watch else { return }
         for message in call.messages.dropFirst(takenCount) {
-            for event in try SourceEvents(decoding: message).events {
+            for event in try ReceivedWatchResponse(decoding: message).events {
                 watched.append(
                     (String(decoding: event.kv.key.array, as: UTF8.self), event.kv.modRevision))
                 floor = max(floor, event.kv.modRevision)
@@ -154,7 +154,7 @@ final class RelayClients {
             "the watch has got \(watched.count) of \(history.count) events, or others")
         let revision =
             try simulation.standby.record().relays
-            ? simulation.standby.newest.status.revision : .max
+            ? simulation.standby.newest.status.published.revision : .max
         guard !isForced else { return }
         for (key, value) in try simulation.source.newest.content().keys
         where key.hasPrefix("w") && value.modified <= revision {

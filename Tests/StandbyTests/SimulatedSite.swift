@@ -56,7 +56,8 @@ final class SimulatedSite {
 
     /// The member with the newest published state.
     var newest: ReplicaRig {
-        (0..<3).map { world[$0] }.max { $0.status.applied < $1.status.applied } ?? world[0]
+        (0..<3).map { world[$0] }.max { $0.status.published.applied < $1.status.published.applied }
+            ?? world[0]
     }
 
     /// Copies all disks, which restarts all members.

@@ -72,7 +72,7 @@ extension StandbySimulation {
             }
             try run(until: "result of a task") {
                 try standby.record().task.isFinished
-                    || standby.newest.status.term.rawValue > response.header.raftTerm
+                    || standby.newest.status.raft.term.rawValue > response.header.raftTerm
             }
             if try standby.record().task.isFinished { return try standby.record() }
         }
@@ -112,7 +112,7 @@ extension StandbySimulation {
             try expectStop()
             return try replaceData()
         }
-        let revision = standby.newest.status.revision
+        let revision = standby.newest.status.published.revision
         try run(until: "resynchronization") { try standby.record().gapStart == revision }
         try require(backups.contains(revision), "the standby has replaced data without a backup")
         try awaitPhase(.following)
@@ -122,16 +122,17 @@ extension StandbySimulation {
         (faults.standby, writes) = (false, true)
         try run(milliseconds: 3000)
         cutOffMember = standby.world.leader
-        let revision = source.newest.status.revision + 5
-        try run(until: "other leader") { standby.newest.status.revision > revision }
+        let revision = source.newest.status.published.revision + 5
+        try run(until: "other leader") { standby.newest.status.published.revision > revision }
         // Nobody reaches the source, so no member has a reason to take over.
-        let term = standby.newest.status.term
+        let term = standby.newest.status.raft.term
         (isLinkUp, cutOffMember, writes) = (false, nil, false)
         try run(milliseconds: 12_000)
         isLinkUp = true
         try run(until: "reconnection") { try standby.record().unreachableTerm == 0 }
         try require(
-            standby.newest.status.term == term, "an outage of the source has moved the leadership")
+            standby.newest.status.raft.term == term,
+            "an outage of the source has moved the leadership")
         faults.standby = true
     }
 
@@ -139,22 +140,25 @@ extension StandbySimulation {
         (isLinkUp, writes) = (false, true)
         try run(milliseconds: 5000)
         (isLinkUp, calls) = (true, [])
-        let revision = source.newest.status.revision
-        try run(until: "catch-up") { standby.newest.status.revision >= revision }
+        let revision = source.newest.status.published.revision
+        try run(until: "catch-up") { standby.newest.status.published.revision >= revision }
         try require(calls.contains(.snapshot), "a watch was asked for a large backlog")
         try require(try standby.record().gapStart == 0, "a catch-up has left a gap")
     }
 
     private func passStandby(by count: Int64) {
-        while source.newest.status.revision < standby.newest.status.revision + count {
-            let number = source.newest.status.revision
+        while source.newest.status.published.revision < standby.newest.status.published.revision
+            + count
+        {
+            let number = source.newest.status.published.revision
             source.call(.put, PutRequest.with { $0.key = Bytes("new\(number)") })
         }
     }
 
     private func compactSource() {
         source.call(
-            .compact, CompactionRequest.with { $0.revision = source.newest.status.revision })
+            .compact,
+            CompactionRequest.with { $0.revision = source.newest.status.published.revision })
     }
 
     private func expectStop() throws {
@@ -170,7 +174,7 @@ extension StandbySimulation {
     }
 
     private func replaceData() throws {
-        let (revision, timeline) = (standby.newest.status.revision, try timeline())
+        let (revision, timeline) = (standby.newest.status.published.revision, try timeline())
         let watch = standby.call(
             .watch,
             WatchRequest.create(
@@ -180,7 +184,7 @@ extension StandbySimulation {
         try awaitPhase(.following)
         try run(milliseconds: 200)
         faults.standby = true
-        let responses = try watch.messages.map(SourceEvents.init(decoding:))
+        let responses = try watch.messages.map(ReceivedWatchResponse.init(decoding:))
         try require(
             responses.allSatisfy(\.events.isEmpty)
                 && responses.last?.compactRevision ?? 0 > revision + 1,
@@ -227,7 +231,7 @@ extension StandbySimulation {
 
     private func forcePromotion() throws {
         isLinkUp = false
-        let (revision, timeline) = (standby.newest.status.revision, try timeline())
+        let (revision, timeline) = (standby.newest.status.published.revision, try timeline())
         try command(.force)
         try require(
             try self.timeline()?.parent == timeline?.id, "a forced promotion kept its timeline")
@@ -240,7 +244,7 @@ extension StandbySimulation {
         try command(.promote)
         try run(milliseconds: 3000)
         try require(
-            standby.newest.status.revision == revision,
+            standby.newest.status.published.revision == revision,
             "a second promotion or an early expiry changed keys")
         try run(until: "expiry of the lock") { try standby.newest.content().keys["lock"] == nil }
         try require(

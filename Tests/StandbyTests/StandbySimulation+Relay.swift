@@ -50,13 +50,14 @@ extension StandbySimulation {
         try run(until: "relay") { try command(.startRelay).relays }
         // The copy has the source's ID, term and revision.
         network.stray = (((standby.world.leader ?? 0) + 1) % 3, copy)
-        let (clients, revision) = (RelayClients(self), copy.newest.status.revision)
+        let (clients, revision) = (RelayClients(self), copy.newest.status.published.revision)
         (self.clients, clients.usesSource, clients.isIdle) = (clients, false, true)
         try run(milliseconds: 1000)
         clients.isIdle = false
         try run(milliseconds: 1500)
         try require(
-            copy.newest.status.revision == revision, "a write has gone to a separate cluster")
+            copy.newest.status.published.revision == revision,
+            "a write has gone to a separate cluster")
         network.stray = nil
 
         func suffer(_ fault: String, outageMax: UInt64, _ set: (Bool) -> Void) throws {
@@ -86,11 +87,14 @@ extension StandbySimulation {
         }
         addedUsersAgeSeconds = RelayRecord.usersAgeSecondsMax + 1
         try run(milliseconds: 500)
-        let last = source.newest.status.revision
+        let last = source.newest.status.published.revision
         try run(milliseconds: 1500)
-        try require(source.newest.status.revision == last, "a write was relayed with old users")
+        try require(
+            source.newest.status.published.revision == last, "a write was relayed with old users")
         addedUsersAgeSeconds = 0
-        try run(until: "write with current users") { source.newest.status.revision > last }
+        try run(until: "write with current users") {
+            source.newest.status.published.revision > last
+        }
         try run(milliseconds: 2000)
         try clients.verify(isForced: false)
     }
@@ -116,7 +120,7 @@ extension StandbySimulation {
     }
 
     func isHolding() throws -> Bool {
-        try standby.record().holdsWrites(inTerm: standby.newest.status.term.rawValue)
+        try standby.record().holdsWrites(inTerm: standby.newest.status.raft.term.rawValue)
     }
 
     /// Kills or isolates a member, or breaks a connection, at a random step of a promotion.

@@ -103,19 +103,19 @@ final class StandbySimulation: StandbyHost {
         else { return }
         let rig = standby.world[member]
         let logic = SourceFollower(
-            options, term: rig.status.term, pages: rig.pages, status: rig.status, host: self)
+            options, term: rig.status.raft.term, pages: rig.pages, status: rig.status, host: self)
         follower = (member, rig, logic)
     }
 
     private func runScouts() {
         for member in 0..<3 where member != follower?.member && !isStopping {
             let rig = standby.world[member]
-            if scouts[member]?.rig !== rig || scouts[member]?.logic.term != rig.status.term {
+            if scouts[member]?.rig !== rig || scouts[member]?.logic.term != rig.status.raft.term {
                 scouts[member] = (
                     rig,
                     SourceScout(
                         options, member: rig.replica.settings.identity.member,
-                        term: rig.status.term,
+                        term: rig.status.raft.term,
                         pages: rig.pages, status: rig.status, host: self)
                 )
             }
@@ -219,16 +219,20 @@ final class StandbySimulation: StandbyHost {
     // MARK: invariants
 
     private func checkKeys() throws {
-        if isTrusted, history[source.newest.status.revision] == nil {
-            history[source.newest.status.revision] = try source.newest.content().keys
+        if isTrusted, history[source.newest.status.published.revision] == nil {
+            history[source.newest.status.published.revision] = try source.newest.content().keys
         }
         let status = standby.newest.status
-        guard status.applied > checkedIndex else { return }
-        try require(status.revision >= standbyRevision, "the standby's revision went back")
-        (checkedIndex, standbyRevision) = (status.applied, status.revision)
-        guard status.access == .readOnly, let expected = history[status.revision] else { return }
+        guard status.published.applied > checkedIndex else { return }
         try require(
-            try standby.newest.content().keys == expected, "revision \(status.revision) differs")
+            status.published.revision >= standbyRevision, "the standby's revision went back")
+        (checkedIndex, standbyRevision) = (status.published.applied, status.published.revision)
+        guard status.published.access == .readOnly,
+            let expected = history[status.published.revision]
+        else { return }
+        try require(
+            try standby.newest.content().keys == expected,
+            "revision \(status.published.revision) differs")
     }
 
     private func checkReads() throws {
@@ -243,7 +247,7 @@ final class StandbySimulation: StandbyHost {
             servedReads += 1
         }
         guard writes, isTrusted, random(10) == 0 else { return }
-        let minimum = source.newest.status.revision
+        let minimum = source.newest.status.published.revision
         read = (
             standby.call(.range, RangeRequest.with { $0.key = "k1" }, on: random(3)), minimum, now
         )
@@ -255,7 +259,7 @@ final class StandbySimulation: StandbyHost {
 
     var isStopping: Bool {
         guard let (member, rig, logic) = follower else { return true }
-        return standby.world[member] !== rig || rig.status.term != logic.term
+        return standby.world[member] !== rig || rig.status.raft.term != logic.term
             || rig.replica.tip == nil
     }
 
