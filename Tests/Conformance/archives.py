@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import random
 import re
+import shutil
 import threading
 import time
+import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -134,3 +136,23 @@ class HashedLoad:
                 leases = {lease.ID for lease in client.leases().leases} | {0}
                 assert {item.lease for item in client.prefix(b"/").kvs} <= leases
         martlet("backup", "verify", place)
+
+
+def metric(server, name):
+    with urllib.request.urlopen(f"{server.url}/metrics") as response:
+        return float(re.search(rf"^martlet_archive_{name} (\S+)", response.read().decode(), re.M)[1])
+
+
+def put_archived(client, folder, key, value=b"v"):
+    revision = client.put(key, value).header.revision
+    wait_archived(folder, revision)
+    return revision
+
+
+@contextmanager
+def with_copy(folder, flags_of_copy):
+    """A server with an archive, and a stopped one with a copy of its data directory."""
+    with archiving(folder) as server, Server(flags_of_copy, start=False) as copy:
+        server.stop()
+        shutil.copytree(server.data_dir, copy.data_dir, symlinks=True, dirs_exist_ok=True)
+        yield server.start(), copy

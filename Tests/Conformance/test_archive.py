@@ -8,12 +8,21 @@ from __future__ import annotations
 import re
 import shutil
 import threading
-import urllib.request
-from contextlib import contextmanager
 
 import pytest
 
-from archives import CONTINUOUS, archiving, contents, next_second, restored, wait_archived, windows
+from archives import (
+    CONTINUOUS,
+    archiving,
+    contents,
+    metric,
+    next_second,
+    put_archived,
+    restored,
+    wait_archived,
+    windows,
+    with_copy,
+)
 from auth import Auth
 from client import Client
 from cluster import Cluster, wait_until
@@ -22,17 +31,6 @@ from objects import object_value
 from server import Server
 
 pytestmark = pytest.mark.martlet
-
-
-def metric(server, name):
-    with urllib.request.urlopen(f"{server.url}/metrics") as response:
-        return float(re.search(rf"^martlet_archive_{name} (\S+)", response.read().decode(), re.M)[1])
-
-
-def put_archived(client, folder, key, value=b"v"):
-    revision = client.put(key, value).header.revision
-    wait_archived(folder, revision)
-    return revision
 
 
 def test_a_time_restores_the_keys_and_users_of_that_second(tmp_path):
@@ -188,15 +186,6 @@ def test_later_changes_without_a_base_are_not_passed_over(tmp_path, is_new_timel
     refused("snapshot", "restore", f"--from={folder}", f"--data-dir={tmp_path / 'new'}", saying=missing)
     with restored(folder, f"--timeline={older.name.split('-')[0]}", f"--to={kept}") as client:
         assert contents(client) == {b"/a": b"1"}
-
-
-@contextmanager
-def with_copy(folder, flags_of_copy):
-    """A server with an archive, and a stopped one with a copy of its data directory."""
-    with archiving(folder) as server, Server(flags_of_copy, start=False) as copy:
-        server.stop()
-        shutil.copytree(server.data_dir, copy.data_dir, symlinks=True, dirs_exist_ok=True)
-        yield server.start(), copy
 
 
 def test_the_chain_of_a_running_copy_is_not_taken_for_the_clusters(tmp_path):

@@ -13,12 +13,11 @@ import urllib.request
 
 import pytest
 
-from archives import CONTINUOUS, HashedLoad, contents, restored, wait_archived, windows
+from archives import CONTINUOUS, HashedLoad, contents, metric, restored, wait_archived, windows
 from client import Client
 from cluster import Cluster, wait_until
 from s3 import Bucket
 from server import Server, free_port
-from test_archive import metric
 
 pytestmark = pytest.mark.martlet
 

@@ -15,13 +15,22 @@ import time
 
 import pytest
 
-from archives import CONTINUOUS, archiving, contents, next_second, restored, wait_archived
+from archives import (
+    CONTINUOUS,
+    archiving,
+    contents,
+    metric,
+    next_second,
+    put_archived,
+    restored,
+    wait_archived,
+    with_copy,
+)
 from auth import Auth
 from client import Client
 from cluster import Cluster, wait_until
 from migration import martlet, refused, restore_flags
 from server import Server
-from test_archive import metric, put_archived, with_copy
 
 pytestmark = pytest.mark.martlet
 # What the archive leaves free on a disk of its own.

@@ -16,35 +16,15 @@ from pathlib import Path
 import grpc
 import pytest
 
+from audit_log import HANDLED, Audited
 from auth import FAILED, Auth, guarded
 from certs import Authority
 from client import Client, compare, op_put, op_range, rejected
 from cluster import Cluster, wait_until
+from secured import Secured
 from server import HOST, Server
-from test_tls_files import Secured
 
 pytestmark = pytest.mark.martlet
-
-HANDLED = "/etcdserverpb."
-
-
-class Audited(Server):
-    def __init__(self, *flags: str, **more) -> None:
-        self.flags_given = flags
-        super().__init__(flags, start=False, **more)
-        self.audit = self.folder / "audit.log"
-        self.flags = [f"--martlet-audit-log={self.audit}", *flags]
-        self.start()
-
-    def records(self, path: Path | None = None) -> list[dict]:
-        return [json.loads(line) for line in (path or self.audit).read_text().splitlines()]
-
-    def wait_for(self, rpc: str, count: int = 1, event: str = "call") -> list[dict]:
-        def found() -> list[dict]:
-            return [r for r in self.records()
-                    if r["event"] == event and r["rpc"] == HANDLED + rpc]
-        return wait_until(lambda: (f := found()) if len(found()) >= count else None,
-                          f"{count} records of {rpc}", 10)
 
 
 @pytest.fixture(scope="module")

@@ -19,11 +19,11 @@ import pytest
 from auth import Auth
 from client import Client
 from cluster import Cluster
+from discovery import SERVICE, founders, new_url
 from migration import etcdctl, martlet, refused
 from server import Server, binary, make_certificates
-from test_discovery_service import SERVICE, founders, new_url
-from test_v2_auth import basic
 from v2 import FORM, V2
+from v2_accounts import basic
 
 pytestmark = pytest.mark.martlet
 

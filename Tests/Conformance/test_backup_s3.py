@@ -13,32 +13,10 @@ from client import Client
 from cluster import Cluster, wait_until
 from migration import martlet, restore_flags
 from s3 import Bucket
+from s3_backups import KEY, SECRET, copies, flags_for, server_for, variables_for
 from server import Server
 
 pytestmark = pytest.mark.martlet
-
-KEY, SECRET = "AKIDEXAMPLE", "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"
-
-
-def variables_for(bucket: Bucket) -> dict[str, str]:
-    return {"AWS_ENDPOINT_URL_S3": bucket.url, "AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET,
-            "AWS_REGION": "eu-central-1"}
-
-
-def flags_for(folder: Path, interval: str) -> tuple[str, ...]:
-    return (f"--martlet-backup-dir={folder}", f"--martlet-backup-interval={interval}",
-            "--martlet-backup-bytes-per-second=0", "--martlet-backup-s3=s3://backups/etcd main/a+b")
-
-
-def server_for(bucket: Bucket, folder: Path, interval: str = "1h", **variables: str) -> Server:
-    return Server(flags_for(folder, interval), environment=variables_for(bucket) | variables, start=False)
-
-
-def copies(bucket: Bucket) -> dict[str, bytes]:
-    """By the name of their file."""
-    prefix = "backups/etcd%20main/a%2Bb/"
-    assert all(name.startswith(prefix) for name in bucket.objects)
-    return {name.removeprefix(prefix): data for name, data in bucket.objects.items()}
 
 
 def test_each_backup_is_copied_and_can_be_restored(tmp_path: Path) -> None:

@@ -12,8 +12,8 @@ import pytest
 from client import Client
 from cluster import wait_until
 from s3 import Bucket
+from s3_backups import KEY, SECRET, copies, server_for
 from server import Server
-from test_backup_s3 import KEY, SECRET, copies, server_for
 
 pytestmark = pytest.mark.martlet
 

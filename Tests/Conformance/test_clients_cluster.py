@@ -18,8 +18,8 @@ from auth import READWRITE, ROOT_PASSWORD
 from certs import make_cluster_certificates
 from cluster import Cluster
 from etcdctl import TOOLS
+from guarded_cluster import GuardedCluster
 from server import HOST
-from test_auth_cluster import GuardedCluster
 
 pytestmark = pytest.mark.cluster
 HERE = Path(__file__).parent / "clients"

@@ -24,8 +24,8 @@ from certs import make_cluster_certificates
 from client import Client, rejected
 from cluster import STEADY, Cluster, wait_until
 from history import Load
+from locks import do_lock
 from server import HOST
-from test_lock_election import do_lock
 
 pytestmark = [pytest.mark.cluster, pytest.mark.martlet]
 

@@ -14,8 +14,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from cluster import Cluster, wait_until
+from discovery import SERVICE, founders, new_url
 from server import HOST, Certificates, Server, make_certificates
-from test_discovery_service import SERVICE, founders, new_url
 
 pytestmark = [pytest.mark.cluster, pytest.mark.martlet]
 

@@ -15,37 +15,15 @@ import grpc
 import pytest
 
 from auth import READWRITE, ROOT_PASSWORD, Guarded, guarded
-from cluster import Cluster, Member, wait_until
+from cluster import Cluster, wait_until
+from discovery import SERVICE, founders, new_url
 from etcdctl import TOOLS
 from forward_proxy import ForwardProxy
 from server import HOST, Server, free_port, make_certificates
-from test_v2_auth import basic
 from v2 import FORM, V2
+from v2_accounts import basic
 
 pytestmark = pytest.mark.cluster
-
-SERVICE = ("--martlet-discovery-service",)
-
-
-def new_url(service: Server, size: int = 3) -> str:
-    reply = V2(service.endpoint)("GET", f"/new?size={size}")
-    assert reply.status == 200, reply.text
-    assert reply.text.startswith(f"http://{service.endpoint}/"), reply.text
-    return reply.text
-
-
-class Founder(Member):
-    """A member that is told of the others by nothing but its flags."""
-
-    def command(self) -> list[str]:
-        return [word for word in super().command() if not word.startswith("--initial-cluster")]
-
-
-def founders(cluster: Cluster, count: int, *flags: str) -> list[Founder]:
-    cluster.flags = flags
-    members = [Founder(cluster, len(cluster.members) + number, "new") for number in range(count)]
-    cluster.members += members
-    return members
 
 
 def names(cluster: Cluster, place: int = 0) -> set[str]:

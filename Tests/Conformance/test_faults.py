@@ -8,7 +8,6 @@ Source of truth: Troubleshooting.md. Mounts need root; those tests skip where mo
 from __future__ import annotations
 
 import json
-import os
 import random
 import re
 import shutil
@@ -21,12 +20,15 @@ from pathlib import Path
 import grpc
 import pytest
 
+import resource_limits
 from client import NO_SPACE, Client, rejected
 from cluster import wait_until
 from migration import martlet, refused
+from resource_limits import fill, write_until_refused
 from server import Server, ServerFailed, binary, is_etcd
 
-DISK_MIB = 512
+small_disk = resource_limits.small_disk
+
 PAGE_BYTES = 4096
 
 
@@ -40,52 +42,6 @@ def run_to_end(server: Server, seconds: float = 30) -> tuple[int, str]:
 
 
 # -- disks ------------------------------------------------------------------------------------
-
-
-@pytest.fixture
-def small_disk(tmp_path: Path) -> Iterator[Path]:
-    """A file system of its own, small enough to fill."""
-    place = tmp_path / "disk"
-    place.mkdir()
-    done = subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={DISK_MIB}m", "martlet", place],
-                          capture_output=True, text=True)
-    if done.returncode != 0:
-        pytest.skip(f"cannot mount here: {done.stderr.strip()}")
-    yield place
-    subprocess.run(["umount", "-l", place], check=True)
-
-
-def fill(disk: Path, leave: int) -> Path:
-    """A file that takes all but `leave` bytes of the disk."""
-    ballast = disk / "ballast"
-    with open(ballast, "wb") as file:
-        # A server may prepare files in the background: what is free is asked until it holds.
-        for _ in range(200):
-            free = os.statvfs(disk).f_bavail * os.statvfs(disk).f_frsize
-            taken = os.fstat(file.fileno()).st_blocks * 512
-            wanted = max(1, taken + free - leave)
-            file.truncate(wanted)  # less than before, if it took what the server needs
-            try:
-                os.posix_fallocate(file.fileno(), 0, wanted)
-            except OSError:
-                continue
-            time.sleep(0.05)
-            if os.statvfs(disk).f_bavail * os.statvfs(disk).f_frsize >= leave // 2:
-                break
-    return ballast
-
-
-def write_until_refused(client: Client) -> dict[bytes, tuple[bytes, int]]:
-    """Large puts until one fails; what was acknowledged: key -> (value, revision)."""
-    chance, acknowledged = random.Random(7), {}
-    for number in range(DISK_MIB * 4):
-        key, value = b"full/%04d" % number, chance.randbytes(500_000)
-        try:
-            reply = client.put(key, value)
-        except grpc.RpcError:
-            return acknowledged
-        acknowledged[key] = value, reply.header.revision
-    raise AssertionError("the disk never filled up")
 
 
 def check_all(client: Client, acknowledged: dict[bytes, tuple[bytes, int]]) -> None:

@@ -17,18 +17,18 @@ from pathlib import Path
 import grpc
 import pytest
 
-import test_standby
+import standbys
 from auth import READWRITE, ROOT_PASSWORD, Auth, Guarded
 from client import Client, compare, op_delete, op_put, op_range, op_txn
 from cluster import Cluster, wait_until
 from migration import etcdctl, etcdutl, martlet, refused, restore_flags, serving, tool
 from schema import lock
 from server import Server, binary, make_certificates
+from standbys import at, error_of, repeating, restart, state
 from status import finding
-from test_standby import at, error_of, repeating, restart, state
 
 pytestmark = pytest.mark.martlet
-stack, follow = test_standby.stack, test_standby.follow
+stack, follow = standbys.stack, standbys.follow
 QUIET = "--quiet-period=3s"
 ROOT = f"--user=root:{ROOT_PASSWORD}"
 
@@ -58,7 +58,7 @@ def acquire(client, lease):
     return client.unary("/v3lockpb.Lock/Lock", lock.LockRequest(name=b"/lock", lease=lease), lock.LockResponse)
 
 
-@pytest.mark.parametrize("release", test_standby.SOURCES)
+@pytest.mark.parametrize("release", standbys.SOURCES)
 def test_clients_on_both_sides_share_keys_leases_and_locks(release, stack, follow):
     source, theirs = stack.enter_context(serving(etcd=release))
     standby, ours = follow(source)

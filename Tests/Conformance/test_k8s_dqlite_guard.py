@@ -15,9 +15,9 @@ import pytest
 
 from client import Client, compare, op_put
 from cluster import wait_until
+from k8s_dqlite import FIRST_ID, files, make_pair, nodes, write_info
+from kine_files import dqlite
 from migration import martlet, refused
-from test_k8s_dqlite import FIRST_ID, files, make_pair, nodes, write_info
-from test_kine import dqlite
 
 pytestmark = pytest.mark.martlet
 

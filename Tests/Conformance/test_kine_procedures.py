@@ -15,11 +15,11 @@ import pytest
 
 from client import Client
 from cluster import wait_until
+from init_hosts import Machines, machines  # noqa: F401 (a fixture)
+from k8s_dqlite import nodes, pair  # noqa: F401 (a fixture)
+from kine_files import NOW, keys, make
 from migration import martlet, refused, restore_flags, serving, tool
 from server import HOST, READY, REPOSITORY, Server, binary
-from test_init import Machines, machines  # noqa: F401 (a fixture)
-from test_k8s_dqlite import nodes, pair  # noqa: F401 (a fixture)
-from test_kine import NOW, keys, make
 
 pytestmark = pytest.mark.martlet
 

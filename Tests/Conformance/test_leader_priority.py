@@ -9,7 +9,7 @@ import pytest
 
 from cluster import Cluster, wait_until
 from migration import refused
-from test_standby import repeating
+from standbys import repeating
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
 

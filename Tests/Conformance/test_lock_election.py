@@ -12,16 +12,12 @@ import pytest
 
 from client import Client, rejected
 from cluster import Cluster
+from locks import do_lock
 from schema import election, lock
 
 LEASE_UNKNOWN = ("UNKNOWN", "etcdserver: requested lease not found")
 NOT_LEADER = ("UNKNOWN", "election: not leader")
 NO_LEADER_FIELD = ("UNKNOWN", '"leader" field must be provided')
-
-
-def do_lock(client, name, lease=0, seconds=20.0):
-    return client.unary("/v3lockpb.Lock/Lock", lock.LockRequest(name=name, lease=lease),
-                        lock.LockResponse, seconds)
 
 
 def unlock(client, key):

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from automatic_members import Town, voters
 from cluster import Cluster, Member, wait_until
 from server import binary
-from test_members import Town, voters
 
 pytestmark = pytest.mark.cluster
 

@@ -24,9 +24,9 @@ from greedy.channel import CallError, Channel, framed
 from greedy.fleets import FAILURES, Clients, IdleWatchers, SlowLink
 from raw_http2 import END_HEADERS, END_STREAM, HEADERS, Connection
 from schema import election, lock, pb
+from scrape import Scrape
 from server import Server, free_port, make_certificates
 from status import finding
-from test_metrics import Scrape
 
 pytestmark = pytest.mark.martlet
 

@@ -13,6 +13,7 @@ import requests
 from client import LEASE_NOT_FOUND, op_put, op_range, prefix_end, rejected
 from cluster import Cluster, wait_until
 from schema import pb
+from scrape import Scrape
 from server import Server, is_etcd
 
 # Read by the alert rules and the dashboard of etcd's mixin (A), or by other dashboards (B).
@@ -36,29 +37,6 @@ READ = {
         etcd_disk_backend_commit_duration_seconds etcd_disk_backend_defrag_duration_seconds
         etcd_disk_backend_snapshot_duration_seconds etcd_disk_wal_fsync_duration_seconds""",
 }
-
-
-class Scrape:
-    """The samples of one /metrics, and the types of its families."""
-
-    def __init__(self, server):
-        text = requests.get(server.url + "/metrics", timeout=20).text
-        self.types, self.samples = {}, {}
-        for line in text.splitlines():
-            if line.startswith("# TYPE "):
-                name, kind = line.split()[2:4]
-                self.types[name] = kind
-            elif not line.startswith("#"):
-                name, value = line.rsplit(" ", 1)
-                self.samples[name] = float(value)
-
-    def __getitem__(self, name):
-        return self.samples[name]
-
-    def of(self, method, name="started_total", service="etcdserverpb.KV", kind="unary", code=""):
-        code = f'grpc_code="{code}",' if code else ""
-        return self.samples[f'grpc_server_{name}{{{code}grpc_method="{method}",'
-                            f'grpc_service="{service}",grpc_type="{kind}"}}']
 
 
 @pytest.fixture

@@ -17,9 +17,9 @@ import pytest
 
 from client import Client
 from cluster import Cluster, wait_until
+from in_place import become_martlet, cluster_of_etcd, run, stop_all, way_back
 from migration import RELEASES, etcdctl, etcdutl, martlet, restore_flags, tool
 from server import Server, binary
-from test_takeover import become_martlet, cluster_of_etcd, run, stop_all, way_back
 from v2 import V2
 
 pytestmark = pytest.mark.martlet

@@ -15,6 +15,7 @@ import pytest
 
 from client import CHANNEL_OPTIONS, Client, prefix_end
 from cluster import Cluster, wait_until
+from resource_limits import FewDescriptors
 from schema import pb
 from server import Server
 from storm import Storm
@@ -130,12 +131,6 @@ def test_memory_is_bounded_when_requests_wait_behind_watches():
         assert client.get(b"k").value == b"v"
         for connection in connections:
             connection.close()
-
-
-class FewDescriptors(Server):
-    """A server that may have 200 files and connections open."""
-
-    launcher = ["sh", "-c", 'ulimit -n 200 && exec "$@"', "sh"]
 
 
 def test_silent_connections_do_not_take_every_descriptor():

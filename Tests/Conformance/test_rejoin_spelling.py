@@ -9,10 +9,10 @@ import subprocess
 
 import pytest
 
+from automatic_members import Town, voters
 from cluster import Cluster, wait_until
 from migration import tool
 from server import binary
-from test_members import Town, voters
 
 pytestmark = [pytest.mark.cluster, pytest.mark.martlet]
 

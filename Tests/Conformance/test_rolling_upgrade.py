@@ -15,11 +15,11 @@ from archives import CONTINUOUS, contents, next_second, restored, wait_archived,
 from cluster import Cluster, wait_until
 from failovers import FAULTS, Failovers
 from history import Load
+from in_place import cluster_of_etcd
 from layout import served, write
 from migration import martlet
 from releases import has_restart_checks, older_release, reads_version_2, skip_if_reads_version_2
 from server import Server, binary
-from test_takeover import cluster_of_etcd
 
 pytestmark = [pytest.mark.martlet, pytest.mark.slow]
 

@@ -16,8 +16,8 @@ import pytest
 
 from client import Client
 from cluster import wait_until
+from init_hosts import files
 from migration import martlet
-from test_init import files
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
 

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import pytest
 
+from automatic_members import Town, voters
 from cluster import Cluster, wait_until
-from test_members import Town, voters
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
 

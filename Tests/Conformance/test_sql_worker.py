@@ -22,8 +22,8 @@ from cluster import wait_until
 from hostile_sql import COUNTER, repeated, statements
 from migration import martlet, refused
 from server import Server, binary
-from test_v2_users import ROOT, Accounts, checked
 from v2 import V2
+from v2_accounts import ROOT, Accounts, checked
 
 pytestmark = pytest.mark.martlet
 

@@ -20,11 +20,11 @@ from archives import contents, restored, wait_archived
 from balancer import Balancer
 from client import Client, op_put, prefix_end
 from cluster import Cluster, wait_until
+from in_place import cluster_of_etcd
 from migration import etcdctl, etcdutl, events, everything, martlet, refused, restore_flags, serving, tool
 from server import free_port
+from standbys import FAST, archiving, at, local, reach, repeating, restart, state, wait_following
 from status import finding, status
-from test_standby import FAST, archiving, at, local, reach, repeating, restart, state, wait_following
-from test_takeover import cluster_of_etcd
 
 pytestmark = pytest.mark.martlet
 NO_FSYNC = ("--unsafe-no-fsync",)

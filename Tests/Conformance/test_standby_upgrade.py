@@ -19,8 +19,8 @@ import requests
 from auth import READWRITE, Auth
 from cluster import Cluster, wait_until
 from migration import events, everything, fill, leases, serving, tool
-from test_metrics import Scrape
-from test_standby import FAST, repeating, state, wait_following
+from scrape import Scrape
+from standbys import FAST, repeating, state, wait_following
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
 

@@ -15,9 +15,9 @@ import requests
 from auth import ROOT_PASSWORD, guarded
 from client import Client
 from cluster import wait_until
+from resource_limits import fill, small_disk  # noqa: F401
 from server import Server
 from status import finding
-from test_faults import fill, small_disk  # noqa: F401
 
 pytestmark = pytest.mark.martlet
 

@@ -21,10 +21,9 @@ import pytest
 
 from client import Client
 from cluster import STEADY, wait_until
+from resource_limits import FewDescriptors, fill, small_disk, write_until_refused  # noqa: F401
 from server import HOST, Server, free_port
 from status import backed_up, finding, flags_of, healthy
-from test_faults import fill, small_disk, write_until_refused  # noqa: F401
-from test_overload import FewDescriptors
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
 

@@ -6,10 +6,8 @@ Never here: importing by hand (test_migrate.py).
 
 from __future__ import annotations
 
-import json
 import os
 import signal
-import subprocess
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,8 +17,9 @@ import grpc
 import pytest
 
 from client import Client
-from cluster import Cluster, wait_until
-from migration import compacted, etcdctl, etcdutl, everything, events, fill, leases, martlet, tool
+from cluster import wait_until
+from in_place import become_martlet, cluster_of_etcd, run, stop_all, way_back
+from migration import compacted, etcdctl, etcdutl, events, everything, fill, leases, martlet, tool
 from server import Server, binary
 
 pytestmark = pytest.mark.martlet
@@ -40,14 +39,6 @@ def etcd(release: str = "3.5") -> Iterator[Server]:
         server.close()
 
 
-def become_martlet(*servers: Server, wait: bool = True) -> None:
-    for server in servers:
-        server.executable = binary()
-        server.start(wait=False)
-    for server in servers if wait else ():
-        server.wait_ready()
-
-
 def contents(client: Client) -> tuple:
     """All that clients can see of a store."""
     revision = client.revision()
@@ -55,12 +46,6 @@ def contents(client: Client) -> tuple:
     return (revision, everything(client), leases(client), compacted(client),
             [client.hash_kv(at).hash for at in sorted({first + 1, (first + revision) // 2, revision})],
             events(client, first + 1, revision))
-
-
-def way_back(server: Server) -> str:
-    """The command that the log names."""
-    lines = [json.loads(line) for line in server.log().splitlines() if "this command rolls back" in line]
-    return lines[-1]["command"]
 
 
 @pytest.mark.parametrize("release", ["3.4", "3.5"])
@@ -94,11 +79,6 @@ def test_a_single_member_goes_on_as_martlet_and_back(release: str, number: signa
         server.start()
         with Client(server.endpoint) as client:
             assert contents(client) == before
-
-
-def run(command: str, server: Server) -> None:
-    """Pastes a command into a shell."""
-    subprocess.run(command, shell=True, check=True, cwd=server.folder)
 
 
 def test_an_etcd_that_ran_again_is_not_overruled() -> None:
@@ -171,24 +151,6 @@ def test_users_come_along() -> None:
             etcdctl(server, "--user=u:p", "put", "k", "w")
         with pytest.raises(AssertionError, match="invalid user ID or password"):
             etcdctl(server, "--user=u:q", "get", "k")
-
-
-@contextmanager
-def cluster_of_etcd(size: int = 3, **more: object) -> Iterator[Cluster]:
-    cluster = Cluster(size, start=False, **more)
-    try:
-        for member in cluster.members:
-            member.executable = tool("etcd-3.5")
-            member.start(wait=False)
-        cluster.wait_agreed(cluster.members)
-        yield cluster
-    finally:
-        cluster.close()
-
-
-def stop_all(cluster: Cluster) -> None:
-    for member in cluster.running:
-        member.kill()
 
 
 @pytest.mark.cluster

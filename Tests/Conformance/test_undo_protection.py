@@ -14,7 +14,7 @@ import pytest
 
 from archives import contents
 from migration import martlet, serving
-from test_undo import asking, fill, printed, private_plans, run, wipe  # noqa: F401
+from undoing import asking, fill, printed, private_plans, run, wipe  # noqa: F401
 
 pytestmark = pytest.mark.martlet
 

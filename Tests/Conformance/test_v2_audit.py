@@ -9,11 +9,10 @@ import urllib.request
 
 import pytest
 
+from audit_log import Audited
 from cluster import wait_until
-from test_audit import Audited
-from test_v2_auth import basic
-from test_v2_users import Accounts, checked
 from v2 import V2
+from v2_accounts import Accounts, basic, checked
 
 pytestmark = pytest.mark.martlet
 

@@ -5,12 +5,11 @@ Belongs here: who is let in, by what. Never here: users of v3 by themselves (tes
 
 from __future__ import annotations
 
-import base64
-
 import pytest
 
-from auth import ROOT_PASSWORD, READWRITE, Auth, guarded
+from auth import READWRITE, ROOT_PASSWORD, Auth, guarded
 from v2 import V2
+from v2_accounts import basic
 
 # etcd's API v2 has users of its own, and does not know those of v3.
 pytestmark = pytest.mark.martlet
@@ -22,10 +21,6 @@ def running():
     with guarded("--enable-v2") as (users, server):
         users.make("ann", (READWRITE, b"\0", b"\0"))
         yield users, server
-
-
-def basic(name: str, password: str) -> dict[str, str]:
-    return {"Authorization": "Basic " + base64.b64encode(f"{name}:{password}".encode()).decode()}
 
 
 @pytest.mark.parametrize("headers", [

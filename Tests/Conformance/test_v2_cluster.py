@@ -11,7 +11,7 @@ import time
 import pytest
 
 from cluster import STEADY, Cluster, wait_until
-from test_v2_etcdctl import Etcdctl2
+from etcdctl import Etcdctl2
 from v2 import V2
 
 JSON = {"Content-Type": "application/json"}

@@ -6,14 +6,12 @@ Belongs here: the commands. Never here: those for API v3 (test_etcdctl.py), whom
 
 from __future__ import annotations
 
-import re
-import shlex
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
-from etcdctl import Etcdctl
+from etcdctl import Etcdctl2
 from server import Server, make_certificates
 
 COMMANDS = """
@@ -111,35 +109,6 @@ TELL = """#!/bin/sh
 echo "$ETCD_WATCH_ACTION $ETCD_WATCH_MODIFIED_INDEX $ETCD_WATCH_KEY=$ETCD_WATCH_VALUE"
 kill -INT $PPID
 """
-
-
-class Etcdctl2(Etcdctl):
-    """etcdctl as it is for etcd 2."""
-
-    def command(self, *arguments: str) -> list[str]:
-        line = [super().command()[0], "--timeout=20s", "--total-timeout=25s", f"--endpoints={self.server.url}"]
-        if pair := self.server.certificates:
-            line += [f"--ca-file={pair.ca}", f"--cert-file={pair.client_cert}", f"--key-file={pair.client_key}"]
-        return [*line, *arguments]
-
-    def environment(self) -> dict[str, str]:
-        return {**super().environment(), "ETCDCTL_API": "2"}
-
-    def say(self, line: str) -> tuple[int, str, str]:
-        """Runs a line: what comes of it, without what differs from server to server."""
-        command, _, typed = line.partition(" <<< ")
-        for name, value in self.known.items():
-            command = command.replace(f"<{name}>", value)
-        done = self.run(*shlex.split(command), stdin=typed)
-        return done.returncode, self.plain(done.stdout), self.plain(done.stderr)
-
-    def plain(self, text: str) -> str:
-        for name, value in self.known.items():
-            text = text.replace(value, f"<{name}>")
-        text = re.sub(r"\b[0-9a-f]{14,16}\b", "<id>", text)
-        text = re.sub(r'"expiration":"[^"]*","ttl":\d+', '"expiration":"<time>"', text)
-        # The new member may come first.
-        return re.sub(r'(?<=CLUSTER=")[^"]*', lambda found: ",".join(sorted(found[0].split(","))), text)
 
 
 @pytest.mark.martlet

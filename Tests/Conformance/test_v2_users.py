@@ -6,36 +6,13 @@ etcdctl (test_v2_etcdctl.py). Each test that switches checks on has a server of 
 
 from __future__ import annotations
 
-import json
-
 import pytest
 
 from server import Server
-from test_v2_auth import basic
 from v2 import V2
+from v2_accounts import ROOT, Accounts, basic, checked
 
-ROOT = basic("root", "root-secret")
 REFUSED = (401, 110, "Insufficient credentials")
-
-
-class Accounts:
-    """/v2/auth of one member, asked by one user."""
-
-    def __init__(self, endpoint: str, headers: dict[str, str] | None = None) -> None:
-        self.v2 = V2(endpoint, headers)
-
-    def __call__(self, method: str, path: str, body: object = None) -> tuple[int, object]:
-        """Status and JSON of the answer, or its text."""
-        text = body if body is None or isinstance(body, str) else json.dumps(body)
-        reply = self.v2(method, "/v2/auth" + path, text, {"Content-Type": "application/json"})
-        assert reply.headers["content-type"] == "application/json"
-        return reply.status, json.loads(reply.text) if reply.text else ""
-
-    def user(self, name: str, **fields: object) -> tuple[int, object]:
-        return self("PUT", f"/users/{name}", {"user": name, **fields})
-
-    def role(self, name: str, **fields: object) -> tuple[int, object]:
-        return self("PUT", f"/roles/{name}", {"role": name, **fields})
 
 
 def keys(read: list[str] | None = None, write: list[str] | None = None) -> dict:
@@ -130,13 +107,6 @@ def test_methods_and_paths(accounts):
         assert (reply.status, reply.headers["allow"]) == (405, allowed)
     for path in ("", "/", "/enabled", "/enable/x", "/others"):
         assert accounts.v2("GET", "/v2/auth" + path).status == 404
-
-
-def checked(accounts: Accounts) -> Accounts:
-    """Switches checks on; returns how "root" asks."""
-    accounts.user("root", password="root-secret")
-    assert accounts("PUT", "/enable") == (200, "")
-    return Accounts(accounts.v2.endpoint, ROOT)
 
 
 def test_checks_are_switched_on_and_off(accounts):
