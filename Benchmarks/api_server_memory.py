@@ -6,20 +6,17 @@ loads the copies into its watch cache, and lists them once.
 """
 import argparse
 import base64
-import importlib
 import itertools
 import json
 import re
 import subprocess
-import sys
 import tempfile
 import urllib.error
 import urllib.request
 from pathlib import Path
 from typing import Any
 
-sys.path.append(str(Path(__file__).resolve().parents[1] / "Deploy/demo"))
-demo: Any = importlib.import_module("control")
+from launch.control import Control, find_tools
 
 NAME = "copy-0000000"
 SECONDS = 600
@@ -42,14 +39,14 @@ RESOURCES: dict[str, tuple[str, str, dict[str, Any]]] = {
 }
 
 
-def call(control: Any, method: str, body: dict[str, Any]) -> Any:
+def call(control: Control, method: str, body: dict[str, Any]) -> Any:
     url = f"https://{control.plane.host}:{control.plane.members[1]}/v3/kv/{method}"
     data = json.dumps(body, default=lambda value: base64.b64encode(value).decode()).encode()
     with urllib.request.urlopen(url, data, SECONDS, context=control.trust) as response:
         return json.load(response)
 
 
-def get(control: Any, path: str) -> bytes:
+def get(control: Control, path: str) -> bytes:
     request = urllib.request.Request(f"https://{control.plane.host}:{control.plane.api_servers[1]}{path}",
                                      headers={"Authorization": f"Bearer {control.plane.tokens['admin']}"})
     try:
@@ -59,7 +56,7 @@ def get(control: Any, path: str) -> bytes:
         return b""
 
 
-def fill(control: Any, prefix: str) -> tuple[int, int]:
+def fill(control: Control, prefix: str) -> tuple[int, int]:
     """Returns the number of objects and the size of each."""
     directory = f"/registry/{prefix}/default/".encode()
     value = base64.b64decode(call(control, "range", {"key": directory + NAME.encode()})["kvs"][0]["value"])
@@ -76,7 +73,7 @@ def fill(control: Any, prefix: str) -> tuple[int, int]:
     return count, len(value)
 
 
-def memory(control: Any) -> str:
+def memory(control: Control) -> str:
     # Pooled buffers survive one collection.
     get(control, "/debug/pprof/heap?gc=1")
     profile = get(control, "/debug/pprof/heap?gc=1&debug=1").decode()
@@ -84,7 +81,7 @@ def memory(control: Any) -> str:
     return f"live heap {heap} MiB, peak RSS {peak} MiB"
 
 
-def measure(control: Any, resource: str, limit: str) -> None:
+def measure(control: Control, resource: str, limit: str) -> None:
     path, prefix, body = RESOURCES[resource]
     control.run_members()
     control.run_api_servers()
@@ -112,9 +109,9 @@ def main() -> None:
     parser.add_argument("resource", choices=RESOURCES)
     parser.add_argument("--current-bytes", default="256Mi")
     options = parser.parse_args()
-    tools = demo.find_tools(options.kube_bin.resolve()) | {"martlet": str(options.martlet.resolve())}
+    tools = find_tools(options.kube_bin.resolve()) | {"martlet": str(options.martlet.resolve())}
     with tempfile.TemporaryDirectory() as folder:
-        control = demo.Control(Path(folder), tools, 1)
+        control = Control(Path(folder), tools, 1)
         try:
             measure(control, options.resource, options.current_bytes)
         finally:

@@ -36,10 +36,9 @@ from grpc import aio
 
 import rpc
 from bench import weigh
+from launch.network import Network
 
 HERE = Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / "Tests/Conformance"))
-from network import Network  # noqa: E402
 PAD = b"x" * 230
 WARM_SECONDS = 1.5
 STEADY_SECONDS = 1.5  # of writes as before, after which the outage is over

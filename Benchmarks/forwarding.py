@@ -35,7 +35,9 @@ from pathlib import Path
 from typing import Any
 
 import kubeload
-from kubeload import JSON, MEMBERS, PROTOBUF, Member, Object, Player, Process, Task, say, sh, wait_for
+from kubeload import JSON, MEMBERS, PROTOBUF, Member, Object, Player, Task, say, sh, wait_for
+from launch.flags import identity_flags
+from launch.processes import Process
 from standby import STANDBY, Clusters, isolate, leader, require, selection
 from standby_impact import Pods, send
 
@@ -94,11 +96,10 @@ class ApiServer:
     def __init__(self, index: int, clusters: Clusters) -> None:
         self.name, self.port = f"API server {index + 1}", kubeload.API_PORT + 1 + index
         self.client, self.requests = Player(clusters.work, port=self.port), 0
-        self.process = kubeload.api_server(clusters.args, clusters.work)
+        self.process = kubeload.api_server(clusters.args, clusters.work, self.port, API_ADDRESSES[index])
         self.process.log = clusters.work / f"apiserver{index + 1}.log"
-        # Without the last flag, open watches delay its shutdown by a minute.
-        self.process.command += [f"--secure-port={self.port}", f"--advertise-address={API_ADDRESSES[index]}",
-                                 "--endpoint-reconciler-type=lease", "--shutdown-watch-termination-grace-period=2s"]
+        # Without this flag, open watches delay its shutdown by a minute.
+        self.process.command.append("--shutdown-watch-termination-grace-period=2s")
         clusters.stack.callback(self.process.kill)
 
     def start(self, store: str) -> None:
@@ -363,8 +364,7 @@ class Writer:
 
 
 def restore(clusters: Migration, member: Member, snapshot: Path) -> None:
-    flags = [word for word in member.command
-             if word.startswith(("--name=", "--data-dir=", "--initial-cluster=", "--initial-advertise-"))]
+    flags = identity_flags(member.command)
     sh(clusters.args.etcdutl, "snapshot", "restore", snapshot, *flags, "--initial-cluster-token=back-1")
 
 

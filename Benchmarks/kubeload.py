@@ -44,6 +44,9 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from disks import models
+from launch.certs import Pair
+from launch.flags import api_server_flags, initial_cluster, kubeconfig, member_flags, tls_flags
+from launch.processes import Failure, Process, wait_until
 
 API_PORT = 6443
 TOKEN = "kubeload"
@@ -72,15 +75,10 @@ def sh(*words: object, cwd: Path | None = None, input: str | None = None) -> str
 
 
 def wait_for(what: str, test: Callable[[], T | None], seconds: float) -> T:
-    end = time.monotonic() + seconds
-    while time.monotonic() < end:
-        try:
-            if found := test():
-                return found
-        except (OSError, http.client.HTTPException):
-            pass
-        time.sleep(0.25)
-    raise SystemExit(f"timed out after {seconds} s waiting for the {what}")
+    try:
+        return wait_until(test, f"the {what}", seconds, interval=0.25, ignoring=(OSError, http.client.HTTPException))
+    except Failure as failure:
+        raise SystemExit(str(failure)) from None
 
 
 def quantile(values: Sequence[float], q: float) -> float | None:
@@ -95,37 +93,8 @@ def parse_metrics(text: str, prefix: str | tuple[str, ...]) -> dict[str, float]:
 # Processes
 
 
-class Process:
-    def __init__(self, command: Sequence[object], log: Path) -> None:
-        self.command, self.log = [str(w) for w in command], log
-        self.started: subprocess.Popen[bytes] | None = None
-
-    @property
-    def child(self) -> subprocess.Popen[bytes]:
-        assert self.started
-        return self.started
-
-    def start(self) -> "Process":
-        with open(self.log, "ab") as log:
-            self.started = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                                            start_new_session=True)
-        return self
-
-    def kill(self) -> None:
-        if self.started and self.child.poll() is None:
-            self.child.kill()
-            self.child.wait()
-
-    def cpu(self) -> float:
-        return time.clock_gettime((~self.child.pid << 3) | 2)  # the clock ID that clock_getcpuclockid returns
-
-    def fields(self, file: str) -> dict[str, int]:
-        lines = Path(f"/proc/{self.child.pid}/{file}").read_text().splitlines()
-        return {m[1]: int(m[2]) for m in map(re.compile(r"(\w+):\s+(\d+)").match, lines) if m}
-
-
 class Member(Process):
-    def __init__(self, n: int, args: argparse.Namespace, work: Path) -> None:
+    def __init__(self, n: int, args: argparse.Namespace, work: Path, peers: Sequence[int] = MEMBERS) -> None:
         self.n, self.home = n, work / f"m{n}"
         self.device: Path | None = None
         self.home.mkdir()
@@ -137,16 +106,13 @@ class Member(Process):
             number = self.home.stat().st_dev
             self.device = Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}/stat")
         client, peer = f"https://127.0.0.1:{n}2379", f"https://127.0.0.1:{n}2380"
-        tls = [f"--{side}{flag}" for side in ("", "peer-") for flag in (
-            f"cert-file={work}/tls.crt", f"key-file={work}/tls.key", f"trusted-ca-file={work}/ca.crt",
-            "client-cert-auth")]
+        cluster = initial_cluster((f"m{i}", f"https://127.0.0.1:{i}2380") for i in peers)
+        pair = Pair(work / "tls.crt", work / "tls.key")
         super().__init__([
-            args.store, f"--name=m{n}", f"--data-dir={self.home}/data", *tls,
-            f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
-            f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
+            args.store, *member_flags(f"m{n}", self.home / "data", client, peer, cluster=cluster),
+            *tls_flags(pair, work / "ca.crt", pair),
             f"--listen-client-http-urls=https://127.0.0.1:{n}2382",  # lets etcd use its native gRPC transport
             f"--listen-metrics-urls=http://127.0.0.1:{n}2381",
-            "--initial-cluster=" + ",".join(f"m{i}=https://127.0.0.1:{i}2380" for i in MEMBERS),
             "--snapshot-count=10000", "--watch-progress-notify-interval=5s",  # as kubeadm
             *args.store_flag], args.out / f"m{n}.log")
 
@@ -189,23 +155,15 @@ def make_certificates(work: Path) -> None:
        "-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "subjectAltName=IP:127.0.0.1",
        "-addext", "basicConstraints=CA:FALSE", "-addext", "extendedKeyUsage=serverAuth,clientAuth", cwd=work)
     (work / "tokens").write_text(f"{TOKEN},load,1,system:masters\n")
-    (work / "kubeconfig").write_text(json.dumps({
-        "apiVersion": "v1", "kind": "Config", "current-context": "c",
-        "clusters": [{"name": "c", "cluster": {"server": f"https://127.0.0.1:{API_PORT}",
-                                               "certificate-authority": f"{work}/ca.crt"}}],
-        "users": [{"name": "u", "user": {"token": TOKEN}}],
-        "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u"}}]}))
+    (work / "kubeconfig").write_text(kubeconfig(f"https://127.0.0.1:{API_PORT}", work / "ca.crt", {"token": TOKEN}))
 
 
-def api_server(args: argparse.Namespace, work: Path) -> Process:
+def api_server(args: argparse.Namespace, work: Path, port: int = API_PORT, advertised: str | None = None) -> Process:
+    endpoints = ",".join(f"https://127.0.0.1:{n}2379" for n in (MEMBERS[:1] if args.stacked else MEMBERS))
+    pair = Pair(work / "tls.crt", work / "tls.key")
     return Process([
-        args.kube_bin / "kube-apiserver", "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
-        f"--secure-port={API_PORT}", "--endpoint-reconciler-type=none",  # it refuses loopback as an endpoint
-        "--etcd-servers=" + ",".join(f"https://127.0.0.1:{n}2379" for n in (MEMBERS[:1] if args.stacked else MEMBERS)),
-        f"--etcd-cafile={work}/ca.crt", f"--etcd-certfile={work}/tls.crt", f"--etcd-keyfile={work}/tls.key",
-        f"--tls-cert-file={work}/tls.crt", f"--tls-private-key-file={work}/tls.key",
-        f"--service-account-key-file={work}/tls.crt", f"--service-account-signing-key-file={work}/tls.key",
-        "--service-account-issuer=https://127.0.0.1", "--service-cluster-ip-range=10.96.0.0/16",
+        args.kube_bin / "kube-apiserver",
+        *api_server_flags(endpoints, port, work / "ca.crt", pair, pair, advertised=advertised),
         f"--token-auth-file={work}/tokens", "--authorization-mode=Node,RBAC",
         f"--etcd-compaction-interval={args.compaction}s", f"--event-ttl={args.event_ttl}s"],
         args.out / "apiserver.log")

@@ -8,7 +8,6 @@ import importlib
 import json
 import random
 import re
-import socket
 import statistics
 import subprocess
 import tempfile
@@ -18,6 +17,10 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
+
+from launch.flags import member_flags
+from launch.ports import HOST, free_port
+from launch.processes import Process, wait_until
 
 # Neither has type annotations.
 grpc: Any = importlib.import_module("grpc")
@@ -30,11 +33,6 @@ RULES = {
     "1 rule, 100 children": [["/registry/", "--each-child"]],
 }
 VALUE = random.Random(1).randbytes(256)
-
-
-def free_url() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return f"http://127.0.0.1:{probe.getsockname()[1]}"
 
 
 class Node:
@@ -52,17 +50,15 @@ class Node:
 
 @contextmanager
 def running(program: str, work: str, *wrapper: str) -> Iterator[Node]:
-    url, peer = free_url(), free_url()
-    process = subprocess.Popen(
-        [*wrapper, program, f"--data-dir={work}/data", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
-         f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}", "--log-level=error"])
+    url, peer = (f"http://{HOST}:{free_port()}" for _ in range(2))
+    process = Process([*wrapper, program, *member_flags("m", f"{work}/data", url, peer), "--log-level=error"],
+                      Path(work, "member.log"), has_session=False).start()
     try:
         with grpc.insecure_channel(url.removeprefix("http://")) as channel:
-            grpc.channel_ready_future(channel).result(120)
-            yield Node(program, url, process.pid, channel)
+            wait_until(grpc.channel_ready_future(channel).done, "the member serves", 120, alive=[process])
+            yield Node(program, url, process.child.pid, channel)
     finally:
         process.kill()
-        process.wait()
 
 
 def random_puts(rng: random.Random, count: int, keys: int) -> list[bytes]:

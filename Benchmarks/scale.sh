@@ -40,10 +40,11 @@ done
 "$tools/shapes" -endpoints "$first" -pids "$(pid)" -keys "$keys" -size "$size" -rate 500 -ops 5000000 update &
 helpers=($!)
 id=$("$tools/etcdctl" --endpoints "$first" member add n2 --learner --peer-urls "$second_peer" | awk 'NR == 1 { print $2 }')
+env -C "$HERE" python3 -m launch n2 "$top/n2" "$second" "$second_peer" \
+  "n1=http://127.0.0.1:$((port + 1)),n2=$second_peer" --state existing >"$top/n2.flags"
+mapfile -t flags <"$top/n2.flags"
 began=$(now)
-"$bin" --name n2 --data-dir "$top/n2" --listen-client-urls "$second" --advertise-client-urls "$second" "$quota" \
-  --listen-peer-urls "$second_peer" --initial-advertise-peer-urls "$second_peer" --initial-cluster-state existing \
-  --initial-cluster "n1=http://127.0.0.1:$((port + 1)),n2=$second_peer" >"$top/n2.log" 2>&1 &
+"$bin" "${flags[@]}" "$quota" >"$top/n2.log" 2>&1 &
 helpers+=($!)
 until "$tools/etcdctl" --endpoints "$first" member promote "$id" >/dev/null 2>&1; do
   kill -0 "${helpers[@]}" || { cat "$top/n2.log"; exit 1; }

@@ -34,6 +34,7 @@ from typing import Any
 
 import kubeload
 from kubeload import MEMBERS, Member, say, sh, wait_for
+from launch.flags import identity_flags
 
 # Neither has type annotations.
 grpc: Any = importlib.import_module("grpc")
@@ -100,7 +101,8 @@ class Clusters:
         leader(self.etcd)
 
     def start(self, n: int, program: Path, *flags: str) -> Member:
-        member = Member(n, argparse.Namespace(store=program, store_flag=flags, images=None, out=self.work), self.work)
+        member = Member(n, argparse.Namespace(store=program, store_flag=flags, images=None, out=self.work), self.work,
+                        MEMBERS if n in MEMBERS else STANDBYS)
         if n in MEMBERS and "Version: 3.5." in sh(program, "--version"):
             member.command = [word.replace("--watch-progress-", "--experimental-watch-progress-")
                               for word in member.command]
@@ -108,8 +110,7 @@ class Clusters:
         return member
 
     def start_standby(self, *more: str) -> None:
-        flags = ["--initial-cluster=" + ",".join(f"m{n}=https://127.0.0.1:{n}2380" for n in STANDBYS),
-                 f"--martlet-standby-of={SOURCE}", *(f"--martlet-standby-{flag}" for flag in self.tls), *more]
+        flags = [f"--martlet-standby-of={SOURCE}", *(f"--martlet-standby-{flag}" for flag in self.tls), *more]
         self.standby = [self.start(n, self.args.martlet, *flags) for n in STANDBYS]
 
     def metric(self, name: str) -> list[float]:
@@ -131,8 +132,7 @@ class Bench(Clusters):
     def __init__(self, args: argparse.Namespace, stack: ExitStack) -> None:
         super().__init__(args, stack)
         self.backups = self.work / "backups"
-        self.api_server = kubeload.api_server(args, self.work)
-        self.api_server.command += [f"--advertise-address={API_ADDRESS}", "--endpoint-reconciler-type=lease"]
+        self.api_server = kubeload.api_server(args, self.work, advertised=API_ADDRESS)
         stack.callback(self.api_server.kill)
         self.player = kubeload.Player(self.work)
         self.start_api_server()
@@ -337,8 +337,7 @@ class Bench(Clusters):
             member.kill()
         for member in self.etcd:
             shutil.rmtree(member.home / "data")
-            flags = [word for word in member.command
-                     if word.startswith(("--name=", "--data-dir=", "--initial-cluster=", "--initial-advertise-"))]
+            flags = identity_flags(member.command)
             sh(self.args.etcdutl, "snapshot", "restore", backup, *flags, f"--bump-revision={bump}", "--mark-compacted")
             member.start()
         leader(self.etcd)

@@ -41,7 +41,9 @@ from pathlib import Path
 from typing import Any
 
 import kubeload
-from kubeload import Process, say, sh, wait_for
+from kubeload import say, sh, wait_for
+from launch.flags import member_flags
+from launch.processes import Process
 from standby import require, selection
 
 # Neither has type annotations.
@@ -113,10 +115,8 @@ class Server(Process):
         self.port, client, peer = port, f"http://127.0.0.1:{port}", f"http://127.0.0.1:{port + 1}"
         # The scheduler weighs whole sessions first, if it groups processes by them.
         idle = ["sh", "-c", '[ ! -e "$0" ] || echo 19 >"$0"; exec chrt --idle 0 "$@"', "/proc/self/autogroup"]
-        super().__init__([
-            *(idle if is_idle else []), program, "--name=m", f"--data-dir={data}",
-            f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
-            f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=m={peer}", *flags], log)
+        super().__init__([*(idle if is_idle else []), program,
+                          *member_flags("m", data, client, peer, cluster=f"m={peer}"), *flags], log)
 
     def metrics(self) -> dict[str, float]:
         require(self.child.poll() is None, f"a server has exited: see {self.log}")

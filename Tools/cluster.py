@@ -13,7 +13,6 @@ Standard library only.
 from __future__ import annotations
 
 import argparse
-import os
 import secrets
 import shlex
 import signal
@@ -24,13 +23,16 @@ import threading
 import time
 from pathlib import Path
 
+from launch.flags import as_variables, member_flags
+from launch.ports import HOST
+from launch.processes import Failure, Process, clean_environment, wait_until
+
 ROOT = Path(__file__).resolve().parents[1]
 
-HOST = "127.0.0.1"
 SIZE = 3
 START_SECONDS = 30.0
 STOP_SECONDS = 20.0
-ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("ETCD")}
+ENVIRONMENT = clean_environment()
 
 
 class Node:
@@ -43,6 +45,7 @@ class Node:
         self.client_port = given.port + 2 * (number - 1)
         self.log_path = given.folder / f"n{number}.log"
         self.script = given.folder / f"n{number}.sh"
+        self.command = Process(["sh", self.script], self.log_path, environment=ENVIRONMENT)
         self.process: subprocess.Popen[bytes] | None = None
 
     @property
@@ -59,14 +62,12 @@ class Node:
 
     def settings(self) -> str:
         """Shell lines that configure the node: what `martlet init` wrote, with the paths of this folder."""
-        own = {"DATA_DIR": self.folder, "MARTLET_BACKUP_DIR": self.given.folder / "backups"}
+        own = {"ETCD_DATA_DIR": self.folder, "ETCD_MARTLET_BACKUP_DIR": self.given.folder / "backups"}
         if self.given.plain:
-            own |= {
-                "LISTEN_CLIENT_URLS": self.url, "ADVERTISE_CLIENT_URLS": self.url,
-                "LISTEN_PEER_URLS": self.peer_url, "INITIAL_ADVERTISE_PEER_URLS": self.peer_url,
-                "MARTLET_JOIN_TOKEN_FILE": self.given.folder / "token"}
+            own |= as_variables(member_flags(self.folder.name, self.folder, self.url, self.peer_url))
+            own["ETCD_MARTLET_JOIN_TOKEN_FILE"] = self.given.folder / "token"
         lines = [f"cd {shlex.quote(str(self.given.folder / 'init' / self.folder.name))}", "set -a", ". ./martlet.env"]
-        lines += [f"ETCD_{name}={shlex.quote(str(value))}" for name, value in own.items()]
+        lines += [f"{name}={shlex.quote(str(value))}" for name, value in own.items()]
         if self.given.plain:
             lines += [f"unset ETCD_{prefix}{name}" for prefix in ("", "PEER_")
                       for name in ("CERT_FILE", "KEY_FILE", "TRUSTED_CA_FILE", "CLIENT_CERT_AUTH")]
@@ -74,7 +75,7 @@ class Node:
 
     def start(self) -> None:
         # A session of its own: Ctrl-C comes to this script alone, which stops them in order.
-        self.process = subprocess.Popen(["sh", self.script], env=ENVIRONMENT, start_new_session=True)
+        self.process = self.command.start().child
 
     def write_script(self) -> None:
         """Leaves the command in a file, for whoever wants to start the node again."""
@@ -116,20 +117,12 @@ def bootstrap(given: argparse.Namespace, nodes: list[Node]) -> None:
 
 
 def wait_ready(nodes: list[Node]) -> None:
-    deadline = time.monotonic() + START_SECONDS
-    while not all(node.answers() for node in nodes):
-        for node in nodes:
-            if node.process.poll() is not None:
-                lines = node.log_path.read_text(errors="replace").splitlines()
-                # Others may follow while it stops; the one that says why is of this level.
-                why = [line for line in lines if '"level":"fatal"' in line][-1:] or lines[-8:]
-                raise SystemExit(f"cluster: n{node.number} exited with status "
-                                 f"{node.process.returncode}; from {node.log_path}:\n"
-                                 + "\n".join(why))
-        if time.monotonic() > deadline:
-            raise SystemExit(f"cluster: not ready after {START_SECONDS:g} s; the logs are "
-                             f"{nodes[0].log_path.parent}/n*.log")
-        time.sleep(0.1)
+    try:
+        wait_until(lambda: all(node.answers() for node in nodes),
+                   f"all members are ready; the logs are {nodes[0].log_path.parent}/n*.log", START_SECONDS,
+                   alive=[node.command for node in nodes])
+    except Failure as failure:
+        sys.exit(f"cluster: {failure}")
 
 
 def explain(given: argparse.Namespace, nodes: list[Node]) -> None:

@@ -39,6 +39,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import models
+from launch.flags import initial_cluster, member_flags
+from launch.processes import Failure, Process, wait_until
 
 TOOLS = Path(os.environ.get("PEER_PREFIX") or Path.home() / ".cache/etcd-peer") / "bin"
 INITIAL, ARBITER, NEW = (1, 2, 3), 3, 4
@@ -50,10 +52,6 @@ QUIET_BYTES, QUIET_SECONDS = 3_000_000, 1.5
 CONNECTED_SECONDS = 5.5
 
 Line = dict[str, Any]
-
-
-class Failure(Exception):
-    """The run cannot continue."""
 
 
 def sh(*words: object) -> str:
@@ -104,7 +102,7 @@ class Cluster:
         self.is_etcd = sh(args.binary, "--version").startswith("etcd")
         # The members to which clients connect.
         self.servers = [n for n in INITIAL if not (args.arbiter and n == ARBITER)]
-        self.members: dict[int, subprocess.Popen[bytes]] = {}
+        self.members: dict[int, Process] = {}
         self.connected_at = 0.0
 
     def home(self, n: int) -> Path:
@@ -122,15 +120,11 @@ class Cluster:
         flags = os.environ.get("SERVER_FLAGS", "").split()
         if self.args.arbiter and not self.is_etcd and n in INITIAL:
             flags.append(f"--martlet-leader-priority={-1 if n == ARBITER else 2}")
-        with (self.args.logs / f"m{n}.log").open("ab") as log:
-            self.members[n] = subprocess.Popen([
-                self.args.binary, f"--name=m{n}", f"--data-dir={self.home(n)}/data",
-                f"--quota-backend-bytes={64 << 30}", f"--listen-client-urls={url(n)}",
-                f"--advertise-client-urls={url(n)}", f"--listen-peer-urls={url(n, 2380)}",
-                f"--initial-advertise-peer-urls={url(n, 2380)}",
-                f"--initial-cluster-state={'existing' if n == NEW else 'new'}",
-                "--initial-cluster=" + ",".join(f"m{i}={url(i, 2380)}" for i in sorted({*INITIAL, n})), *flags],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+        own = member_flags(f"m{n}", self.home(n) / "data", url(n), url(n, 2380),
+                           cluster=initial_cluster((f"m{i}", url(i, 2380)) for i in sorted({*INITIAL, n})),
+                           state="existing" if n == NEW else "new")
+        self.members[n] = Process([self.args.binary, *own, f"--quota-backend-bytes={64 << 30}", *flags],
+                                  self.args.logs / f"m{n}.log").start()
 
     def start(self, *members: int) -> None:
         """Returns when they serve."""
@@ -141,7 +135,6 @@ class Cluster:
 
     def kill(self, n: int) -> None:
         self.members[n].kill()
-        self.members[n].wait()
 
     def close(self) -> None:
         for n in self.members:
@@ -151,15 +144,7 @@ class Cluster:
                 sh("umount", self.home(n))
 
     def wait_for(self, what: str, test: Callable[[], bool], seconds: float) -> None:
-        end = time.monotonic() + seconds
-        while not test():
-            for n, member in self.members.items():
-                if member.poll() is not None:
-                    last = (self.args.logs / f"m{n}.log").read_text(errors="replace").strip().rpartition("\n")[2]
-                    raise Failure(f"member {n} exited with status {member.returncode}: {last}")
-            if time.monotonic() > end:
-                raise Failure(f"timed out after {seconds} s waiting for {what}")
-            time.sleep(0.02)
+        wait_until(test, f"waiting for {what}", seconds, interval=0.02, alive=self.members.values())
 
     def written(self, n: int) -> int:
         device = self.home(n).stat().st_dev
@@ -210,7 +195,7 @@ def shapes(phase: str) -> Callable[[Cluster, Roles], Line]:
         # The first endpoint gets the compaction, the deletion, and the load generator's own small puts.
         servers = sorted(cluster.servers, key=lambda n: n != roles.follower)
         line = json.loads(sh(TOOLS / "shapes", "-endpoints", ",".join(map(url, servers)),
-                             "-pids", ",".join(str(cluster.members[n].pid) for n in servers),
+                             "-pids", ",".join(str(cluster.members[n].child.pid) for n in servers),
                              "-keys", cluster.args.keys, "-ops", cluster.args.keys, "-size", OBJECT_BYTES, phase))
         return {"request_error": line["error"]} if "error" in line else {}
     return step

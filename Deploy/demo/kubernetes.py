@@ -23,9 +23,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import NoReturn
 
-from control import ROOT, START_SECONDS, Control, find_tools
-from plane import HOST
-from processes import NotSeen, Process
+from launch.control import ROOT, START_SECONDS, Control, find_tools
+from launch.ports import HOST
+from launch.processes import Failure, Process
 
 SIZE = 3
 COMPONENTS = ("kube-controller-manager", "kube-scheduler")
@@ -133,7 +133,7 @@ class Demo(Control):
             times.append(time.monotonic() - began)
         found = [o for o in self.objects("configmaps") if o["metadata"]["name"].startswith("write-")]
         if len(found) != len(times):
-            raise NotSeen(f"{len(times)} writes were acknowledged, but {len(found)} are stored")
+            raise Failure(f"{len(times)} writes were acknowledged, but {len(found)} are stored")
         self.say(f"kubectl kept writing through HAProxy: {len(times)} writes in {RENEW_SECONDS:g} s, none lost; "
                  f"the first took {times[0]:.1f} s, the slowest {max(times):.1f} s")
 
@@ -145,7 +145,7 @@ class Demo(Control):
             return lease if moment > self.killed + RENEW_SECONDS else None
         lease = self.processes.wait(f"{component} renews its lease", OTHERS_LEAD_SECONDS, renewed)
         if any(lease[field] != before[field] for field in ("holderIdentity", "leaseTransitions")):
-            raise NotSeen(f"{component} lost its lease: the holder changed from {before['holderIdentity']} "
+            raise Failure(f"{component} lost its lease: the holder changed from {before['holderIdentity']} "
                           f"to {lease['holderIdentity']}")
 
     def stop_components(self) -> None:
@@ -161,7 +161,7 @@ class Demo(Control):
                                       lambda name=name: self.leading(name))
             took.append(f"{new.name} after {time.monotonic() - began:.1f} s")
             if self.lease(name)["holderIdentity"] == before[name]:
-                raise NotSeen(f"{new.name} claims leadership, but {before[name]} still holds the lease")
+                raise Failure(f"{new.name} claims leadership, but {before[name]} still holds the lease")
         self.say(f"new leaders: {', '.join(took)}")
 
     def delete_deployment(self) -> None:
@@ -204,7 +204,7 @@ def main() -> None:
     given = parser.parse_args()
     try:
         tools = find_tools(given.kube_bin)
-    except NotSeen as reason:
+    except Failure as reason:
         fail(str(reason))
     if given.check:
         return
@@ -226,7 +226,7 @@ def main() -> None:
             demo.say(versions(tools))
             demo.play()
             demo.say("done: all steps passed")
-        except NotSeen as reason:
+        except Failure as reason:
             kept = tempfile.mkdtemp(prefix="martlet-demo-logs-")
             shutil.copytree(Path(folder, "logs"), kept, dirs_exist_ok=True)
             fail(f"{reason}\nThe logs of all processes are in {kept}")

@@ -17,14 +17,14 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "Tests/Conformance"))
-from network import Network  # noqa: E402
+from launch.flags import initial_cluster, member_flags
+from launch.network import Network
+from launch.processes import Failure, Process, wait_until
 
 CLIENT_PORT, PEER_PORT = 2379, 2380
 START_SECONDS = 60.0
@@ -52,16 +52,12 @@ class Member:
             self.run("tc", "qdisc", "add", "dev", "eth0", "root", "netem", "delay", f"{given.way}us")
 
     def start(self, members: list[Member]) -> None:
-        cluster = ",".join(f"{one.name}=http://{one.host}:{PEER_PORT}" for one in members)
+        cluster = initial_cluster((one.name, f"http://{one.host}:{PEER_PORT}") for one in members)
         own = f"http://{self.host}"
-        command = [
-            *self.network.launcher(self.place), self.given.martlet, f"--name={self.name}",
-            f"--data-dir={self.folder}", f"--initial-cluster={cluster}",
-            f"--initial-advertise-peer-urls={own}:{PEER_PORT}",
-            f"--listen-peer-urls={own}:{PEER_PORT}", f"--listen-client-urls={own}:{CLIENT_PORT}",
-            f"--advertise-client-urls={own}:{CLIENT_PORT}", *self.given.flag]
-        with open(f"{self.folder}.log", "ab") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=log)
+        flags = member_flags(self.name, self.folder, f"{own}:{CLIENT_PORT}", f"{own}:{PEER_PORT}", cluster=cluster)
+        command = [*self.network.launcher(self.place), self.given.martlet, *flags, *self.given.flag]
+        # The threads that restart members end before them.
+        self.process = Process(command, Path(f"{self.folder}.log"), has_session=False, is_tied=False).start().child
         self.takes_calls = True
 
     def run(self, *command: str) -> None:
@@ -149,18 +145,16 @@ class Trial:
             self.close()
 
     def await_leader(self) -> tuple[Member, int]:
-        end = time.monotonic() + START_SECONDS
-        while time.monotonic() < end:
-            try:
-                states = [member.status() for member in self.members]
-            except (OSError, http.client.HTTPException):
-                time.sleep(0.05)
-                continue
+        def agreed() -> tuple[Member, int] | None:
+            states = [member.status() for member in self.members]
             if states[0][1] and len({state[1:] for state in states}) == 1:
                 place = [state[0] for state in states].index(states[0][1])
                 return self.members[place], states[0][2]
-            time.sleep(0.05)
-        raise SystemExit(f"no leader after {START_SECONDS} s; logs are in {self.folder}")
+            return None
+        try:
+            return wait_until(agreed, "a leader", START_SECONDS, ignoring=(OSError, http.client.HTTPException))
+        except Failure as failure:
+            raise SystemExit(f"{failure}; logs are in {self.folder}") from None
 
     # The fault.
 

@@ -24,10 +24,12 @@ from pathlib import Path
 
 import grpc
 
-from certs import ClusterCertificates, Pair
 from client import CHANNEL_OPTIONS, Client
-from network import Network
-from server import HOST, Server, ServerFailed, is_etcd
+from launch.certs import ClusterCertificates, Pair
+from launch.flags import initial_cluster, member_flags, tls_flags
+from launch.network import Network
+from launch.processes import wait_until
+from server import Server, ServerFailed, is_etcd
 
 AGREE_SECONDS = 60.0
 CALL_SECONDS = 3.0  # of the calls that only look: a paused member must not hold up the test
@@ -43,15 +45,6 @@ ALWAYS_FAST_FAILOVER = os.environ.get("MARTLET_FAST_FAILOVER") == "1"
 OPTIONS = CHANNEL_OPTIONS + [
     ("grpc.enable_retries", 0), ("grpc.initial_reconnect_backoff_ms", 50),
     ("grpc.min_reconnect_backoff_ms", 5000), ("grpc.max_reconnect_backoff_ms", 200)]
-
-
-def wait_until(condition: Callable[[], object], what: str, seconds: float = AGREE_SECONDS):
-    """The first true answer of `condition`; AssertionError when there is none in time."""
-    deadline = time.monotonic() + seconds
-    while not (answer := condition()):
-        assert time.monotonic() < deadline, f"not within {seconds:g} s: {what}"
-        time.sleep(0.05)
-    return answer
 
 
 class Member(Server):
@@ -76,22 +69,10 @@ class Member(Server):
         return f"{self.scheme}://{self.host}:{self.peer_port}"
 
     def command(self) -> list[str]:
-        line = [
-            str(self.executable), f"--name={self.name}", f"--data-dir={self.data_dir}",
-            f"--listen-client-urls={self.url}", f"--advertise-client-urls={self.url}",
-            f"--listen-peer-urls={self.peer_url}",
-            f"--initial-advertise-peer-urls={self.peer_url}",
-            f"--initial-cluster={self.initial_cluster}",
-            f"--initial-cluster-state={self.state}", f"--initial-cluster-token={self.token}",
-        ]
+        line = [str(self.executable), *member_flags(self.name, self.data_dir, self.url, self.peer_url,
+                                                    cluster=self.initial_cluster, state=self.state, token=self.token)]
         if self.cluster.certificates:
-            ca = self.cluster.certificates.ca
-            line += [
-                f"--cert-file={self.server_pair.cert}", f"--key-file={self.server_pair.key}",
-                f"--trusted-ca-file={ca}", "--client-cert-auth",
-                f"--peer-cert-file={self.peer_pair.cert}",
-                f"--peer-key-file={self.peer_pair.key}",
-                f"--peer-trusted-ca-file={ca}", "--peer-client-cert-auth"]
+            line += tls_flags(self.server_pair, self.cluster.certificates.ca, self.peer_pair)
         return line + ([] if self.cluster.fast_failover else [NO_FAST_FAILOVER]) + self.flags
 
     def slow_disk(self, milliseconds: int) -> None:
@@ -145,7 +126,7 @@ class Cluster:
             raise
 
     def initial_cluster(self) -> str:
-        return ",".join(f"{member.name}={member.peer_url}" for member in self.members)
+        return initial_cluster((member.name, member.peer_url) for member in self.members)
 
     # -- who is there -----------------------------------------------------------------------
 

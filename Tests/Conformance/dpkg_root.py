@@ -12,6 +12,7 @@ import shlex
 import subprocess
 from pathlib import Path
 
+from launch.flags import as_variables, member_flags
 from server import HOST, Server, binary
 
 PATH = "PATH=/usr/sbin:/usr/bin"
@@ -78,9 +79,8 @@ class Service(Server):
             self.root.run(f"install -d -o etcd -g etcd /var/lib/{name}")
         variables = [word for line in re.findall(r"^Environment=(.*)", unit, re.M) for word in shlex.split(line)]
         peer = f"http://{HOST}:{self.peer_port}"
-        variables += [f"ETCD_LISTEN_CLIENT_URLS={self.url}", f"ETCD_ADVERTISE_CLIENT_URLS={self.url}", "ETCD_NAME=box",
-                      f"ETCD_LISTEN_PEER_URLS={peer}", f"ETCD_INITIAL_ADVERTISE_PEER_URLS={peer}",
-                      f"ETCD_INITIAL_CLUSTER=box={peer}"]
+        flags = member_flags("box", None, self.url, peer, cluster=f"box={peer}")
+        variables += [f"{name}={value}" for name, value in as_variables(flags).items()]
         start = re.findall(r"^ExecStart=(.*)", unit, re.M)[-1]
         return [*self.root.launcher, *variables, "setpriv", "--reuid=etcd", "--regid=etcd", "--clear-groups",
                 "--pdeathsig=KILL", "sh", "-c", f"exec {start}"]

@@ -16,8 +16,8 @@ import grpc
 
 from client import Client
 from cluster import wait_until
+from launch.network import Network
 from migration import martlet
-from network import Network
 from server import binary
 
 

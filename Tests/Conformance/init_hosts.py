@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from network import Network
+from launch.network import Network
 from server import binary
 
 

@@ -12,14 +12,13 @@ import re
 import shutil
 import subprocess
 import tempfile
-import threading
 import time
 import urllib.request
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from network import Network
+from launch.network import Network
 from server import binary
 
 ACCOUNT = "/var/run/secrets/kubernetes.io/serviceaccount"

@@ -3,12 +3,11 @@
     with KubernetesSet(programs, seed=7) as members:        # else as statefulset.py
 
 Played are the kubelets, which tell the API server what their pods do, and DNS, which says what the endpoints say.
-Belongs here: what people give to Kubernetes, and what a kubelet does with it. Never here: the programs (Deploy/demo).
+Belongs here: what people give to Kubernetes, and what a kubelet does with it. Never here: the programs (Tools/launch).
 """
 
 from __future__ import annotations
 
-import sys
 import threading
 import time
 import urllib.error
@@ -17,13 +16,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from kubelet import Container, Place
+from launch.control import Control, find_tools
+from launch.processes import Failure
 from manifests import KUBERNETES
-from server import REPOSITORY, binary
+from server import binary
 from statefulset import MACHINES, NAMESPACE, TICK_SECONDS, Pod, StatefulSet
-
-sys.path.append(str(REPOSITORY / "Deploy/demo"))
-from control import Control, find_tools  # noqa: E402
-from processes import NotSeen  # noqa: E402
 
 CORE = f"/api/v1/namespaces/{NAMESPACE}"
 INSTALL_SECONDS = 120.0
@@ -74,7 +71,7 @@ class API(Control):
         while True:
             try:
                 return self.kubectl(*arguments, given=given)
-            except NotSeen:
+            except Failure:
                 if time.monotonic() > end:
                     raise
                 time.sleep(1)

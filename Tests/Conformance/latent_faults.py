@@ -13,8 +13,8 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from certs import Authority
 from hosts import Host
+from launch.certs import Authority
 from migration import martlet
 
 Fault = Callable[[Host, Host], object]

@@ -20,9 +20,9 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from certs import Pair
 from cluster import Cluster, wait_until
 from etcdctl import TOOLS
+from launch.certs import Pair
 from server import HOST, free_port
 
 PATRONIS = ("debian", "pypi")

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import grpc
 
-from certs import Authority, Pair
 from client import Client
+from launch.certs import Authority, Pair
 from server import Server
 
 

@@ -1,7 +1,7 @@
 """server.py: starts, stops, kills and restarts one server process for the conformance tests.
 
-Belongs here: processes, ports, directories, certificates. Never here: requests (client.py).
-Source of truth for the flags: etcd's own flags, which Martlet takes too.
+Belongs here: what tests need beyond Tools/launch, which has the flags, ports and processes. Never here: requests
+(client.py).
 
 Which binary: ETCD_BIN if set (the tests then validate themselves on etcd), else MARTLET_BIN,
 else .build/release/martlet of this repository. Standard library only.
@@ -15,18 +15,20 @@ from __future__ import annotations
 
 import atexit
 import os
-import random
 import shutil
 import signal
-import socket
 import subprocess
 import tempfile
-import time
 import zlib
-from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+
+from launch import ports
+from launch.certs import Pair
+from launch.flags import member_flags, tls_flags
+from launch.ports import HOST
+from launch.processes import Failure, Process, clean_environment, wait_until
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 READY = "ready to serve client requests"
@@ -34,13 +36,8 @@ ADDRESS_IN_USE = "address already in use"
 START_SECONDS = float(os.environ.get("MARTLET_START_SECONDS", "60"))
 STOP_SECONDS = 30.0
 CRASHES = {-signal.SIGILL, -signal.SIGTRAP, -signal.SIGABRT, -signal.SIGBUS, -signal.SIGSEGV}
-# Below those that Linux gives to outgoing connections, one of which could take a member's port while it is down.
-PORTS = range(21000, 32700)
-HOST = "127.0.0.1"
 
-_pick = random.SystemRandom()
 _open: set[Server] = set()  # those that were not closed
-_recent: deque[int] = deque(maxlen=200)  # ports that were handed out, and that a process may not have bound yet
 
 
 class ServerFailed(AssertionError):
@@ -69,29 +66,10 @@ def client_loops(test: str) -> int:
     return 3 * (zlib.crc32(Path(test.partition("::")[0]).name.encode()) % 2)
 
 
-def _own_ports() -> range:
-    """The part of PORTS that no other worker of pytest-xdist takes one of."""
-    workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-    size = len(PORTS) // workers
-    return PORTS[worker % workers * size:][:size]
-
-
 def free_port(taken: tuple[int, ...] = ()) -> int:
     """A loopback port that nobody listens on now, found by binding it, and that no server will want back."""
     kept = {port for server in list(_open) for port in (server.port, server.peer_port)}
-    for _ in range(200):
-        port = _pick.choice(_own_ports())
-        if port in taken or port in kept or port in _recent:
-            continue
-        with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
-            try:
-                probe.bind((HOST, port))
-            except OSError:
-                continue
-            _recent.append(port)
-            return port
-    raise ServerFailed(f"no free port in {PORTS.start}..{PORTS.stop - 1}")
+    return ports.free_port(kept.union(taken))
 
 
 @dataclass(frozen=True)
@@ -213,17 +191,10 @@ class Server:
     def command(self) -> list[str]:
         """The whole command line."""
         peer = f"http://{HOST}:{self.peer_port}"
-        line = [
-            str(self.executable), f"--name={self.name}", f"--data-dir={self.data_dir}",
-            f"--listen-client-urls={self.url}", f"--advertise-client-urls={self.url}",
-            f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
-            f"--initial-cluster={self.name}={peer}",
-        ]
-        if self.certificates:
-            line += [f"--cert-file={self.certificates.server_cert}",
-                     f"--key-file={self.certificates.server_key}"]
-            if self.client_cert_auth:
-                line += ["--client-cert-auth", f"--trusted-ca-file={self.certificates.ca}"]
+        line = [str(self.executable),
+                *member_flags(self.name, self.data_dir, self.url, peer, cluster=f"{self.name}={peer}")]
+        if files := self.certificates:
+            line += tls_flags(Pair(files.server_cert, files.server_key), files.ca if self.client_cert_auth else None)
         return line + self.flags
 
     # -- life -------------------------------------------------------------------------------
@@ -250,7 +221,7 @@ class Server:
     def _launch(self) -> None:
         if not self.executable.exists():
             raise ServerFailed(f"no server binary {self.executable}: build it, or set MARTLET_BIN")
-        inherited = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
+        inherited = clean_environment()
         command = self.command()
         if self.loops and self.executable == binary() and not is_etcd():
             # The k8s-dqlite mode ignores variables, and a configuration file overrides flags too.
@@ -259,25 +230,19 @@ class Server:
                 command = [*command, f"--martlet-client-loops={self.loops}"]
             elif "--config-file" not in names:
                 inherited["ETCD_MARTLET_CLIENT_LOOPS"] = str(self.loops)
-        # setpriv execs the server, so the pid is the server's; it must not outlive the tests.
-        tie = ["setpriv", "--pdeathsig", "KILL", "--"] if shutil.which("setpriv") else []
-        with open(self.log_path, "ab") as log:
-            self._log_start = log.tell()
-            self.awaited = False
-            self.process = subprocess.Popen(
-                tie + self.launcher + command, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
-                cwd=self.folder, env={**inherited, **self.environment})
+        self._log_start = self.log_path.stat().st_size if self.log_path.exists() else 0
+        self.awaited = False
+        self.process = Process(self.launcher + command, self.log_path, environment=inherited | self.environment,
+                               cwd=self.folder, has_session=False).start().child
 
     def wait_ready(self, seconds: float = START_SECONDS) -> None:
         """Returns once the log of this start says that clients are served."""
-        deadline = time.monotonic() + seconds
-        while time.monotonic() < deadline:
-            if READY in self.log():
-                return
-            if not self.running:
-                raise self.failure("the server ended before it was ready")
-            time.sleep(0.01)
-        raise self.failure(f"the server was not ready after {seconds:g} s")
+        try:
+            wait_until(lambda: READY in self.log() or not self.running, READY, seconds, interval=0.01)
+        except Failure:
+            raise self.failure(f"the server was not ready after {seconds:g} s") from None
+        if READY not in self.log():
+            raise self.failure("the server ended before it was ready")
 
     def stop(self) -> int:
         """SIGTERM; the exit status once it is gone (etcd: -15, killed by its own signal)."""
@@ -290,10 +255,7 @@ class Server:
     def pause(self) -> None:
         """Stops the process, and waits for all its threads: they can still respond after SIGSTOP is sent."""
         self.process.send_signal(signal.SIGSTOP)
-        deadline = time.monotonic() + STOP_SECONDS
-        while not self.is_paused():
-            assert time.monotonic() < deadline, "a thread still runs after SIGSTOP"
-            time.sleep(0.05)
+        wait_until(self.is_paused, "all threads stop after SIGSTOP", STOP_SECONDS)
 
     def is_paused(self) -> bool:
         for thread in Path(f"/proc/{self.process.pid}/task").iterdir():

@@ -23,10 +23,10 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from certs import Authority
 from kubelet import ACCOUNT, Container, Place, give
+from launch.certs import Authority
+from launch.network import Network
 from manifests import KUBERNETES, objects, the
-from network import Network
 
 NAMESPACE = "default"
 MACHINES = 12

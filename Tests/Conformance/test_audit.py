@@ -18,9 +18,9 @@ import pytest
 
 from audit_log import HANDLED, Audited
 from auth import FAILED, Auth, guarded
-from certs import Authority
 from client import Client, compare, op_put, op_range, rejected
 from cluster import Cluster, wait_until
+from launch.certs import Authority
 from secured import Secured
 from server import HOST, Server
 

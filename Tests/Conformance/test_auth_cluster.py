@@ -15,10 +15,10 @@ import grpc
 import pytest
 
 from auth import BAD_TOKEN, DENIED, FAILED, READ, READWRITE, ROOT_PASSWORD, USER_NOT_FOUND, Auth
-from certs import make_cluster_certificates
 from client import Client, rejected
 from cluster import Cluster, wait_until
 from guarded_cluster import GuardedCluster, settled
+from launch.certs import make_cluster_certificates
 from server import HOST
 
 pytestmark = pytest.mark.cluster

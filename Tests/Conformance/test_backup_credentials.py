@@ -18,10 +18,10 @@ from urllib.parse import parse_qs
 import pytest
 
 from archives import CONTINUOUS
-from certs import Authority
 from client import Client
 from cluster import wait_until
 from forward_proxy import ForwardProxy
+from launch.certs import Authority
 from s3 import Bucket
 from server import Server
 

@@ -20,10 +20,10 @@ from urllib.parse import parse_qsl
 import pytest
 
 from archives import CONTINUOUS
-from certs import Authority
 from client import Client
 from cluster import wait_until
 from forward_proxy import ForwardProxy
+from launch.certs import Authority
 from migration import martlet
 from s3 import Bucket, signature
 from server import Server

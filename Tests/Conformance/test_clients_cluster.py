@@ -15,10 +15,10 @@ from pathlib import Path
 import pytest
 
 from auth import READWRITE, ROOT_PASSWORD
-from certs import make_cluster_certificates
 from cluster import Cluster
 from etcdctl import TOOLS
 from guarded_cluster import GuardedCluster
+from launch.certs import make_cluster_certificates
 from server import HOST
 
 pytestmark = pytest.mark.cluster

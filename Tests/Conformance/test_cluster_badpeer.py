@@ -17,9 +17,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from certs import make_cluster_certificates
 from cluster import Cluster, Member, wait_until
 from history import Load
+from launch.certs import make_cluster_certificates
 from server import HOST, free_port, is_etcd
 from wire import PREFACE
 

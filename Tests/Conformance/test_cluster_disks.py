@@ -20,10 +20,10 @@ import grpc
 import pytest
 import requests
 
-from certs import make_cluster_certificates
 from client import Client, rejected
 from cluster import STEADY, Cluster, wait_until
 from history import Load
+from launch.certs import make_cluster_certificates
 from locks import do_lock
 from server import HOST
 

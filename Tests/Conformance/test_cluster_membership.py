@@ -11,11 +11,11 @@ import time
 import grpc
 import pytest
 
-from certs import make_cluster_certificates
 from client import Client, rejected
 from cluster import STEADY, Cluster, Member, wait_until
 from cluster_etcdctl import ClusterEtcdctl
 from history import Load
+from launch.certs import make_cluster_certificates
 from server import HOST, free_port
 
 pytestmark = pytest.mark.cluster

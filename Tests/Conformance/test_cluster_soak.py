@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from certs import make_cluster_certificates
 from cluster import Cluster, Member
 from history import Load
+from launch.certs import make_cluster_certificates
 from server import HOST, is_etcd
 
 pytestmark = [pytest.mark.cluster, pytest.mark.soak]

@@ -15,12 +15,12 @@ from pathlib import Path
 import grpc
 import pytest
 
-from certs import ClusterCertificates, Pair, make_cluster_certificates
 from client import Client
 from cluster import Cluster, Member, wait_until
 from cluster_etcdctl import ClusterEtcdctl
 from hash_kv import crc32c
 from history import Load
+from launch.certs import ClusterCertificates, Pair, make_cluster_certificates
 from server import HOST, is_etcd
 
 pytestmark = pytest.mark.cluster

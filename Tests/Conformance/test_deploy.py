@@ -15,13 +15,13 @@ from pathlib import Path
 import grpc
 import pytest
 
-from certs import Authority
 from client import Client
 from cluster import OPTIONS, Cluster, wait_until
 from etcdctl import TOOLS
 from kubelet import Container, Place
+from launch.certs import Authority
+from launch.network import Network
 from manifests import DEPLOY, KUBERNETES, helm, objects, rendered, the
-from network import Network
 from server import HOST, Certificates, Server, binary, free_port
 
 pytestmark = pytest.mark.martlet

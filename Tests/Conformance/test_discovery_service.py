@@ -19,6 +19,8 @@ from cluster import Cluster, wait_until
 from discovery import SERVICE, founders, new_url
 from etcdctl import TOOLS
 from forward_proxy import ForwardProxy
+from launch.flags import member_flags
+from launch.processes import Process
 from server import HOST, Server, free_port, make_certificates
 from v2 import FORM, V2
 from v2_accounts import basic
@@ -88,13 +90,9 @@ class RealEtcd:
     def __init__(self, program: str, folder: Path, name: str, *flags: str) -> None:
         self.client = free_port()
         self.peer = free_port((self.client,))
-        self.log = folder / f"{name}.log"
         urls = [f"http://{HOST}:{port}" for port in (self.client, self.peer)]
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen(
-                [program, f"--name={name}", f"--data-dir={folder / name}", f"--listen-client-urls={urls[0]}",
-                 f"--advertise-client-urls={urls[0]}", f"--listen-peer-urls={urls[1]}",
-                 f"--initial-advertise-peer-urls={urls[1]}", *flags], stdout=log, stderr=log)
+        command = [program, *member_flags(name, folder / name, *urls), *flags]
+        self.process = Process(command, folder / f"{name}.log").start()
 
     @property
     def endpoint(self) -> str:
@@ -109,7 +107,6 @@ class RealEtcd:
 
     def close(self) -> None:
         self.process.kill()
-        self.process.wait()
 
 
 def test_real_etcds_find_each_other_here(etcd, tmp_path):

@@ -13,9 +13,9 @@ import pytest
 
 from auth import READWRITE, ROOT_PASSWORD, Guarded
 from balancer import Balancer
-from certs import make_cluster_certificates
 from client import op_delete, op_put
 from cluster import Cluster, wait_until
+from launch.certs import make_cluster_certificates
 from migration import martlet, serving, tool
 from server import Server
 from status import finding, status

@@ -19,11 +19,11 @@ from pathlib import Path
 
 import pytest
 
-from certs import Authority
 from cluster import wait_until
 from etcdctl import TOOLS
+from launch.certs import Authority
+from launch.network import Network
 from manifests import KUBERNETES, objects
-from network import Network
 from server import HOST, REPOSITORY, binary
 
 pytestmark = [pytest.mark.martlet, pytest.mark.netns]

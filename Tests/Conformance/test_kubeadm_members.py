@@ -13,13 +13,15 @@ from pathlib import Path
 import grpc
 import pytest
 
-from certs import Authority
 from client import Client
 from cluster import OPTIONS, wait_until
 from kubelet import Container, Place
+from launch.certs import Authority, Pair
+from launch.flags import initial_cluster, member_flags, tls_flags
+from launch.network import Network
+from launch.processes import Process
 from manifests import KUBERNETES, objects
 from migration import tool
-from network import Network
 
 pytestmark = [pytest.mark.martlet, pytest.mark.netns]
 
@@ -39,15 +41,13 @@ class Node:
 
     def start_etcd(self, nodes: list[Node]) -> None:
         url = f"https://{self.host}"
-        self.etcd = self.stack.enter_context(subprocess.Popen([
-            *self.network.launcher(self.number), tool("etcd-3.5"), f"--name={self.name}", "--log-level=error",
-            f"--data-dir={self.root}/etcd", f"--listen-client-urls=https://127.0.0.1:2379,{url}:2379",
-            f"--advertise-client-urls={url}:2379", f"--listen-peer-urls={url}:2380",
-            f"--initial-advertise-peer-urls={url}:2380",
-            "--initial-cluster=" + ",".join(f"{each.name}=https://{each.host}:2380" for each in nodes),
-            "--client-cert-auth", f"--trusted-ca-file={self.pki}/ca.crt", f"--cert-file={self.pki}/server.crt",
-            f"--key-file={self.pki}/server.key", "--peer-client-cert-auth", f"--peer-trusted-ca-file={self.pki}/ca.crt",
-            f"--peer-cert-file={self.pki}/peer.crt", f"--peer-key-file={self.pki}/peer.key"]))
+        server, peer = (Pair(self.pki / f"{name}.crt", self.pki / f"{name}.key") for name in ("server", "peer"))
+        flags = member_flags(self.name, self.root / "etcd", f"{url}:2379", f"{url}:2380",
+                             cluster=initial_cluster((each.name, f"https://{each.host}:2380") for each in nodes),
+                             listen=f"https://127.0.0.1:2379,{url}:2379")
+        self.etcd = Process([*self.network.launcher(self.number), tool("etcd-3.5"), "--log-level=error", *flags,
+                             *tls_flags(server, self.pki / "ca.crt", peer)], self.root / "etcd.log").start()
+        self.stack.callback(lambda: print(self.etcd.log.read_text()))
         self.stack.callback(self.etcd.kill)
 
     def start_pod(self, nodes: list[Node], is_standby: bool) -> None:

@@ -19,10 +19,8 @@ import pytest
 
 from client import Client
 from cluster import wait_until
+from launch import ports
 from server import HOST, REPOSITORY, Certificates, Server, binary, make_certificates
-
-sys.path.append(str(REPOSITORY / "Deploy/demo"))
-from plane import member_port  # noqa: E402
 
 pytestmark = pytest.mark.martlet
 
@@ -44,7 +42,7 @@ class Member(Server):
         self.environment["ETCD_ELECTION_TIMEOUT"] = "1000"
 
     def _new_ports(self) -> None:
-        self.port = member_port([])
+        self.port = ports.free_port(count=2)
         self.peer_port = self.port + 1
 
     def command(self) -> list[str]:

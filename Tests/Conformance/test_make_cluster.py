@@ -9,7 +9,6 @@ import json
 import random
 import re
 import signal
-import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -18,18 +17,10 @@ import pytest
 
 from cluster import wait_until
 from etcdctl import TOOLS
-from server import HOST, PORTS, REPOSITORY, binary
+from launch.ports import PORTS, is_free
+from server import REPOSITORY, binary
 
 pytestmark = [pytest.mark.cluster, pytest.mark.martlet]
-
-
-def is_free(port: int) -> bool:
-    with socket.socket() as probe:
-        try:
-            probe.bind((HOST, port))
-        except OSError:
-            return False
-        return True
 
 
 def free_row(count: int) -> int:

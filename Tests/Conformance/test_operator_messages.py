@@ -18,9 +18,9 @@ import requests
 
 from auth import guarded
 from automatic_members import Town, voters
-from certs import make_cluster_certificates
 from client import Client
 from cluster import Cluster, wait_until
+from launch.certs import make_cluster_certificates
 from migration import martlet, refused
 from server import HOST, REPOSITORY, Server, binary, free_port, make_certificates
 from status import finding

@@ -16,11 +16,11 @@ import grpc
 import pytest
 import requests
 
-from certs import Authority
 from client import Client
 from cluster import OPTIONS, wait_until
 from etcdctl import TOOLS
-from network import Network
+from launch.certs import Authority
+from launch.network import Network
 from server import REPOSITORY, Server, binary
 
 pytestmark = pytest.mark.martlet

@@ -25,10 +25,10 @@ import pytest
 
 from auth import READWRITE, ROOT_PASSWORD, Auth
 from balancer import Balancer
-from certs import make_cluster_certificates
 from cluster import Cluster, wait_until
 from guarded_cluster import GuardedCluster, settled
 from in_place import become_martlet
+from launch.certs import make_cluster_certificates
 from migration import martlet, refused, tool
 from postgres import NAMESPACE, PATRONIS, SCOPE, TTL, Instance, Instances
 from server import HOST, is_etcd

@@ -16,8 +16,8 @@ from pathlib import Path
 import grpc
 import pytest
 
-from certs import make_cluster_certificates
 from cluster import STEADY, Cluster, Member, wait_until
+from launch.certs import make_cluster_certificates
 from migration import etcdctl, etcdutl, tool
 from server import HOST, READY, binary, free_port
 

@@ -13,9 +13,9 @@ import time
 import grpc
 import pytest
 
-from certs import make_cluster_certificates
 from cluster import Cluster, wait_until
-from network import SUBNETS
+from launch.certs import make_cluster_certificates
+from launch.network import SUBNETS
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns, pytest.mark.timed]
 

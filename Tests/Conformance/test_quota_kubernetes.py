@@ -11,7 +11,6 @@ import itertools
 import json
 import os
 import subprocess
-import sys
 import threading
 import time
 import urllib.error
@@ -25,13 +24,12 @@ from pathlib import Path
 import pytest
 
 from cluster import wait_until
+from launch.control import Control, find_tools
+from launch.flags import member_flags, tls_flags
+from launch.processes import Failure
 from migration import martlet, tool
 from quotas import RECOMMENDED
-from server import REPOSITORY, binary
-
-sys.path.append(str(REPOSITORY / "Deploy/demo"))
-from control import Control, find_tools  # noqa: E402
-from processes import NotSeen  # noqa: E402
+from server import binary
 
 pytestmark = [pytest.mark.martlet, pytest.mark.slow]
 
@@ -59,10 +57,9 @@ def control(tmp_path, monkeypatch, request):
     plane, usual = control.plane, control.plane.api_server
     url = f"https://{plane.host}:{plane.members[1]}"
     monkeypatch.setattr(plane, "member", lambda _: [
-        str(binary() if request.param == "martlet" else tool(request.param)), f"--data-dir={tmp_path / 'data'}",
-        f"--quota-backend-bytes={QUOTA_BYTES}", f"--listen-client-urls={url}", f"--advertise-client-urls={url}",
-        f"--listen-peer-urls=http://{plane.host}:{plane.members[1] + 1}",
-        f"--cert-file={plane.pair.cert}", f"--key-file={plane.pair.key}", f"--trusted-ca-file={plane.ca}"])
+        str(binary() if request.param == "martlet" else tool(request.param)),
+        *member_flags("m", tmp_path / "data", url, f"http://{plane.host}:{plane.members[1] + 1}"),
+        *tls_flags(plane.pair, plane.ca), f"--quota-backend-bytes={QUOTA_BYTES}"])
     monkeypatch.setattr(plane, "api_server", lambda number: [
         *usual(number), f"--etcd-compaction-interval={COMPACTION_SECONDS}s"])
     for name, value in (plane.store_variables() | {"ETCDCTL_ENDPOINTS": url}).items():
@@ -191,7 +188,7 @@ def clean_up(control):
         compact()
         try:
             control.kubectl("delete", "reports", "--all", "--wait=false")
-        except NotSeen as error:
+        except Failure as error:
             # Marking an object for deletion writes a new version of it, and the headroom holds only some of those.
             assert all(line.endswith(f"Error from server: {NO_SPACE}") for line in str(error).splitlines()), error
         # This stands in for the controller. Removing the last finalizer deletes the key, which is never refused.

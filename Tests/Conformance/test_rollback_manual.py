@@ -20,9 +20,10 @@ import urllib3
 
 from auth import Auth
 from availability.go_clients import api_server_command
-from certs import make_cluster_certificates
 from client import Client, op_put
 from cluster import Cluster, wait_until
+from launch.certs import make_cluster_certificates
+from launch.processes import Process
 from migration import everything, leases, tool
 from server import REPOSITORY, binary, free_port
 from traffic import Traffic
@@ -102,9 +103,10 @@ def operator(tmp_path):
 
 def start_api_server(operator, traffic):
     port, pairs = free_port(), operator.pairs
-    command = api_server_command(Path(os.environ["KUBE_BIN"]), pairs, operator.cluster.endpoints, port)
-    command += ["--advertise-address=192.0.2.1", "--endpoint-reconciler-type=lease", "--etcd-compaction-interval=10s"]
-    process = operator.start(f"exec {' '.join(command)} 2>kube-apiserver.log")
+    command = api_server_command(Path(os.environ["KUBE_BIN"]), pairs, operator.cluster.endpoints, port, "192.0.2.1")
+    process = Process([*command, "--etcd-compaction-interval=10s"], operator.folder / "kube-apiserver.log",
+                      environment={"PATH": "/usr/bin:/bin"}, has_session=False).start()
+    operator.stack.callback(process.kill)
     tls = ssl.create_default_context(cafile=pairs.ca)
     tls.load_cert_chain(pairs.client.cert, pairs.client.key)
     pool = urllib3.HTTPSConnectionPool("127.0.0.1", port, ssl_context=tls, retries=False, timeout=10)

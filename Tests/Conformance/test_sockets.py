@@ -5,7 +5,6 @@ Belongs here: places to listen at. Never here: what is said there.
 
 from __future__ import annotations
 
-import os
 import shutil
 import socket
 import subprocess
@@ -16,9 +15,9 @@ from pathlib import Path
 import grpc
 import pytest
 
-from certs import Authority
 from client import Client
 from etcdctl import TOOLS
+from launch.certs import Authority
 from server import ADDRESS_IN_USE, HOST, Server, ServerFailed, free_port, is_etcd
 
 

@@ -18,10 +18,10 @@ import pytest
 import requests
 
 from auth import ROOT_PASSWORD, guarded
-from certs import DAYS, Authority, ClusterCertificates, make_cluster_certificates
 from client import Client
 from cluster import STEADY, Cluster, wait_until
 from etcdctl import TOOLS
+from launch.certs import DAYS, Authority, ClusterCertificates, make_cluster_certificates
 from migration import martlet, refused
 from server import HOST, Server, free_port
 from status import backed_up, finding, flags_of, healthy, status

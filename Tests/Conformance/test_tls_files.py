@@ -19,9 +19,9 @@ import grpc
 import pytest
 import requests
 
-from certs import Authority, Pair
 from client import Client
 from cluster import Cluster, wait_until
+from launch.certs import Authority, Pair
 from secured import Secured
 from server import HOST, Server, ServerFailed, is_etcd
 

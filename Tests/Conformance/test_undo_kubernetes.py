@@ -9,7 +9,6 @@ from __future__ import annotations
 import json
 import os
 import re
-import sys
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
@@ -19,12 +18,10 @@ import pytest
 
 from archives import next_second, wait_archived
 from cluster import wait_until
+from launch.control import Control, find_tools
+from launch.processes import Failure
 from migration import martlet
-from server import REPOSITORY, binary, free_port
-
-sys.path.append(str(REPOSITORY / "Deploy/demo"))
-from control import Control, find_tools  # noqa: E402
-from processes import NotSeen  # noqa: E402
+from server import binary, free_port
 
 pytestmark = [pytest.mark.martlet, pytest.mark.slow]
 
@@ -85,7 +82,7 @@ def fill(control):
 def is_gone(control):
     try:
         control.kubectl("get", "namespace", "shop")
-    except NotSeen as error:
+    except Failure as error:
         return "NotFound" in str(error)
     return False
 

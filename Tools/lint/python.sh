@@ -38,9 +38,13 @@ CACHE=$(mktemp -d)
 trap 'rm -rf "$CACHE"' EXIT
 status=0
 "$VENV/bin/ruff" check --quiet --no-cache --config "$ROOT/ruff.toml" -- "${files[@]}" || status=1
+declare -A checked
 for file in "${files[@]}"; do
   [[ $file != Tests/* ]] || continue
-  # One call per file, because scripts in different folders may have the same module name.
+  # One call per package or script, because scripts in different folders may have the same module name.
+  [ ! -f "${file%/*}/__init__.py" ] || file=${file%/*}
+  [ -z "${checked[$file]:-}" ] || continue
+  checked[$file]=1
   "$VENV/bin/mypy" --strict --follow-imports=silent --no-error-summary --cache-dir="$CACHE" -- "$file" || status=1
 done
 exit $status

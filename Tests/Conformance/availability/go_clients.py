@@ -15,20 +15,17 @@ import urllib3
 
 from availability.events import DEADLINE_SECONDS, LEASE_SECONDS, WATCHED_PREFIX, Event
 from availability.rig import Rig
-from certs import ClusterCertificates
+from launch.certs import ClusterCertificates
+from launch.flags import api_server_flags
 from server import HOST, free_port
 from status import flags_of
 
 
-def api_server_command(kube_bin: Path, pairs: ClusterCertificates, endpoints: str, port: int) -> list[str]:
-    return [
-        "nice", "-n", "5", str(kube_bin / "kube-apiserver"), f"--bind-address={HOST}", f"--secure-port={port}",
-        f"--advertise-address={HOST}", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
-        f"--etcd-servers={endpoints}", f"--etcd-cafile={pairs.ca}", f"--etcd-certfile={pairs.client.cert}",
-        f"--etcd-keyfile={pairs.client.key}", f"--tls-cert-file={pairs.server.cert}",
-        f"--tls-private-key-file={pairs.server.key}", f"--client-ca-file={pairs.ca}",
-        f"--service-account-key-file={pairs.server.cert}", f"--service-account-signing-key-file={pairs.server.key}",
-        f"--service-account-issuer=https://{HOST}", "--enable-priority-and-fairness=false"]
+def api_server_command(kube_bin: Path, pairs: ClusterCertificates, endpoints: str, port: int,
+                       advertised: str | None = None) -> list[str]:
+    return ["nice", "-n", "5", str(kube_bin / "kube-apiserver"),
+            *api_server_flags(endpoints, port, pairs.ca, pairs.server, pairs.client, advertised=advertised),
+            f"--client-ca-file={pairs.ca}", "--enable-priority-and-fairness=false"]
 
 
 def start_api_server(rig: Rig, kube_bin: Path, endpoints: str) -> str:

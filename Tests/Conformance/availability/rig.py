@@ -8,7 +8,6 @@ from __future__ import annotations
 import random
 import shutil
 import ssl
-import subprocess
 import tempfile
 import threading
 import time
@@ -20,8 +19,9 @@ from typing import IO
 import grpc
 
 from availability.events import DEADLINE_SECONDS, Record
-from certs import make_cluster_certificates
 from cluster import Cluster, Member, wait_until
+from launch.certs import make_cluster_certificates
+from launch.processes import Process
 from server import HOST
 
 RESTART_SECONDS = 5  # RestartSec of the packages' units.
@@ -56,7 +56,7 @@ class Rig:
         self.closing = threading.Event()
         self._exited: dict[Member, float] = {}
         self._failures: list[Exception] = []
-        self._processes: list[subprocess.Popen[bytes]] = []
+        self._processes: list[Process] = []
 
     def start(self) -> None:
         for member in self.members:
@@ -68,7 +68,7 @@ class Rig:
         if self._failures:
             raise self._failures[0]
         for process in self._processes:
-            assert process.poll() is None, f"{process.args!r} exited"
+            process.check()
         for member in self.members:
             if member.running or member.awaited:
                 continue
@@ -102,14 +102,12 @@ class Rig:
 
     def launch(self, name: str, command: list[str]) -> IO[bytes]:
         """Starts a client that must not exit, and returns its standard output."""
-        with open(self.logs / f"{name}.log", "wb") as log:
-            process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "--", *command], stdout=subprocess.PIPE,
-                                       stderr=log, env={"PATH": "/usr/bin:/bin", "GOGC": "400"})
-        self.cleanup.callback(process.wait)
+        process = Process(command, self.logs / f"{name}.log", environment={"PATH": "/usr/bin:/bin", "GOGC": "400"},
+                          has_session=False).start(pipes_output=True)
         self.cleanup.callback(process.kill)
         self._processes.append(process)
-        assert process.stdout
-        return process.stdout
+        assert process.child.stdout
+        return process.child.stdout
 
     def write_until(self, is_enough: Callable[[int], bool]) -> int:
         """Writes at most 20 incompressible values of 1 MiB per second, and returns their number."""

@@ -16,6 +16,8 @@ from availability.events import DEADLINE_SECONDS, LEASE_SECONDS, Event, Record
 from availability.measures import Run, outage
 from availability.rig import Rig
 from cluster import Cluster
+from launch.flags import kubeconfig
+from launch.processes import Process
 from status import flags_of
 
 
@@ -43,12 +45,11 @@ class Side:
             "--secure-port=0", "--controllers=namespace", f"--leader-elect-resource-name={name}"])
 
     def _start(self, kind: str, command: list[str]) -> subprocess.Popen[bytes]:
-        with open(self.rig.logs / f"{self.name}.{kind}.log", "wb") as log:
-            process = subprocess.Popen(["setpriv", "--pdeathsig", "KILL", "--", *command], stdout=subprocess.PIPE,
-                                       stderr=log)
-        self.stack.callback(process.wait)
+        log = self.rig.logs / f"{self.name}.{kind}.log"
+        log.unlink(missing_ok=True)  # An earlier run's log would say that the manager leads.
+        process = Process(command, log, has_session=False).start(pipes_output=True)
         self.stack.callback(process.kill)
-        return process
+        return process.child
 
     def _read(self) -> None:
         for line in self.clients.stdout or ():
@@ -56,11 +57,8 @@ class Side:
 
     def _kubeconfig(self, url: str) -> Path:
         pairs, path = self.rig.certificates, self.rig.folder / f"{self.name}.kubeconfig"
-        parts = {"cluster": {"server": url, "certificate-authority": str(pairs.ca)},
-                 "user": {"client-certificate": str(pairs.client.cert), "client-key": str(pairs.client.key)},
-                 "context": {"cluster": "only", "user": "only"}}
-        path.write_text(json.dumps({"apiVersion": "v1", "kind": "Config", "current-context": "only"}
-                                   | {f"{kind}s": [{"name": "only", kind: part}] for kind, part in parts.items()}))
+        user = {"client-certificate": str(pairs.client.cert), "client-key": str(pairs.client.key)}
+        path.write_text(kubeconfig(url, pairs.ca, user))
         return path
 
     def is_ready(self) -> bool:

@@ -1,7 +1,6 @@
 """control.py: a control plane that runs: its programs, and questions to it.
 
 Belongs here: what every use of it needs. Never here: command lines (plane.py), what is then done (kubernetes.py).
-Standard library only.
 """
 
 from __future__ import annotations
@@ -12,10 +11,13 @@ import shutil
 import ssl
 import subprocess
 import urllib.request
+from functools import partial
 from pathlib import Path
+from typing import Any
 
-from plane import HOST, Plane
-from processes import NotSeen, Process, Processes
+from launch.plane import Plane
+from launch.ports import HOST
+from launch.processes import Failure, Process, Processes
 
 ROOT = Path(__file__).resolve().parents[2]
 START_SECONDS = 120.0
@@ -43,7 +45,7 @@ def find_tools(kube_bin: Path | None) -> dict[str, str]:
             missing.append(f"cannot find `{name}`; run: apt install {package}")
         tools[name] = found or ""
     if missing:
-        raise NotSeen("\n".join(missing))
+        raise Failure("\n".join(missing))
     return tools
 
 
@@ -69,41 +71,39 @@ class Control:
     def run_members(self) -> None:
         for number, port in self.plane.members.items():
             self.members[number] = self.processes.start(f"member-{number}", self.plane.member(number))
-            self.processes.wait(f"member {number} is ready", START_SECONDS,
-                                lambda port=port: self.fetch(port, "/readyz"))
+            self.processes.wait(f"member {number} is ready", START_SECONDS, partial(self.fetch, port, "/readyz"))
 
     def run_api_servers(self) -> None:
         for number in self.plane.api_servers:
             self.api_servers[number] = self.processes.start(f"api-server-{number}", self.plane.api_server(number))
         for number, port in self.plane.api_servers.items():
-            self.processes.wait(f"API server {number} is ready", START_SECONDS,
-                                lambda port=port: self.fetch(port, "/readyz"))
+            self.processes.wait(f"API server {number} is ready", START_SECONDS, partial(self.fetch, port, "/readyz"))
         self.proxy = self.processes.start("haproxy", self.plane.proxy())
         self.processes.wait("HAProxy reaches an API server", START_SECONDS,
                             lambda: self.fetch(self.plane.port, "/readyz"))
 
-    def kubectl(self, *arguments: str, given: dict | str | None = None) -> str:
+    def kubectl(self, *arguments: str, given: dict[str, Any] | str | None = None) -> str:
         """What it prints; a status that is not 0 is a step that did not happen."""
         text = json.dumps(given) if isinstance(given, dict) else given
         done = subprocess.run([self.plane.tools["kubectl"], *arguments], input=text, capture_output=True, text=True,
                               env=self.processes.environment, timeout=COMMAND_SECONDS)
         if done.returncode:
-            raise NotSeen(f"kubectl {' '.join(arguments)}: {done.stderr.strip()}")
+            raise Failure(f"kubectl {' '.join(arguments)}: {done.stderr.strip()}")
         return done.stdout
 
-    def objects(self, *arguments: str) -> list[dict]:
-        return json.loads(self.kubectl("get", "--output=json", *arguments))["items"]
+    def objects(self, *arguments: str) -> list[dict[str, Any]]:
+        return list(json.loads(self.kubectl("get", "--output=json", *arguments))["items"])
 
     def fetch(self, port: int, path: str, body: bytes | None = None) -> bytes:
         """The answer, or nothing while there is none."""
         url = f"https://{self.plane.host}:{port}{path}"
         try:
             with urllib.request.urlopen(url, body, 5, context=self.trust) as answer:
-                return answer.read()
+                return bytes(answer.read())
         except OSError:
             return b""
 
-    def ask(self, method: str, path: str, body: dict | None = None, user: str = "", kind: str = "") -> dict:
+    def ask(self, method: str, path: str, body: dict[str, Any] | None = None, user: str = "", kind: str = "") -> Any:
         """What the first API server answers, to the administrator or to the user of this token."""
         request = urllib.request.Request(
             f"https://{self.plane.host}:{self.plane.api_servers[1]}{path}", json.dumps(body).encode() if body else None,

@@ -1,6 +1,6 @@
 """network.py: one network namespace per member, so that any direction between two can be cut.
 
-Belongs here: namespaces, addresses, cuts. Never here: processes (cluster.py).
+Belongs here: namespaces, addresses, cuts. Never here: processes (processes.py).
 Linux, the `ip` command and root, or as_root.sh; without them `Network()` fails and says so: a test
 of partitions that cuts nothing would prove nothing. Addresses are of 198.18.0.0/15, which is set
 aside for tests.
@@ -29,7 +29,7 @@ def _ip(*arguments: str) -> str:
     if done.returncode:
         raise NetworkFailed(
             f"ip {' '.join(arguments)}: {done.stderr.strip()}: cluster tests with cuts need root or"
-            " as_root.sh; to leave them out: pytest -m 'not netns and not slow and not soak'")
+            " as_root.sh; to leave them out: pytest -m 'not netns'")
     return done.stdout
 
 

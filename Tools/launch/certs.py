@@ -3,8 +3,8 @@
     folder = make_cluster_certificates(Path("tls"), ["127.0.0.1", "localhost"])
     folder.server.cert, folder.stranger.key, folder.expired.cert ...
 
-Belongs here: who signs what for which names. Never here: how a server is told (cluster.py).
-ECDSA P-256 by the openssl command; standard library only. `Tools/cluster.py` uses it too.
+Belongs here: who signs what for which names. Never here: how a server is told (flags.py).
+ECDSA P-256 by the openssl command.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ DAYS = 365
 CURVE = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes")
 
 
-def _openssl(*arguments: str | Path) -> None:
+def _openssl(*arguments: object) -> None:
     done = subprocess.run(["openssl", *map(str, arguments)], capture_output=True, text=True)
     assert done.returncode == 0, f"openssl {arguments[0]}: {done.stderr}"
 

@@ -1,21 +1,18 @@
 """plane.py: the command lines and files of a control plane on one machine: members, API servers, HAProxy, the rest.
 
-Belongs here: which program gets which flags. Never here: what is then done with them (kubernetes.py).
+Belongs here: which program gets which flags. Never here: what is then done with them (control.py).
 Source of truth: the programs' own --help; flags that Kubernetes 1.20 and later releases have in common.
 """
 
 from __future__ import annotations
 
-import json
 import secrets
-import socket
 import subprocess
-import sys
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "Tests/Conformance"))
-from certs import Authority  # noqa: E402
-from server import HOST, free_port  # noqa: E402
+from launch.certs import Authority
+from launch.flags import api_server_flags, kubeconfig
+from launch.ports import HOST, free_port
 
 # With what follows the name in the file of tokens: the administrator's group. Roles know the others by name.
 USERS = {"system:kube-controller-manager": "", "system:kube-scheduler": "", "admin": ",system:masters"}
@@ -46,56 +43,29 @@ backend api-servers
 """
 
 
-def member_port(taken: list[int]) -> int:
-    """A free port whose next one is free too."""
-    while True:
-        port = free_port(tuple(taken))
-        with socket.socket() as probe:
-            try:
-                probe.bind((HOST, port + 1))
-            except OSError:
-                continue
-        if port + 1 not in taken:
-            return port
-
-
 class Plane:
     """Ports, certificates and users of `size` members with an API server each, below `folder`; all are at `host`."""
 
     def __init__(self, folder: Path, tools: dict[str, str], size: int, host: str = HOST) -> None:
         self.folder, self.tools, self.host = folder, tools, host
-        taken: list[int] = []
-        self.members: dict[int, int] = {}
-        for number in range(1, size + 1):
-            self.members[number] = member_port(taken)
-            taken += [self.members[number], self.members[number] + 1]
-        self.api_servers: dict[int, int] = {}
-        for number in self.members:
-            self.api_servers[number] = free_port(tuple(taken))
-            taken.append(self.api_servers[number])
-        self.port = free_port(tuple(taken))
+        # A member's peer port follows its client port.
+        self.members = {number: free_port(count=2) for number in range(1, size + 1)}
+        self.api_servers = {number: free_port() for number in self.members}
+        self.port = free_port()
         authority = Authority(folder / "tls")
         self.ca = authority.cert
         self.pair = authority.issue("server", [host, "localhost"])
         self.tokens = {user: secrets.token_hex(16) for user in USERS}
         self._write("tokens.csv", "".join(
             f"{self.tokens[user]},{user},{user}{group}\n" for user, group in USERS.items()))
-        for user in USERS:
-            self._write(f"{user}.json", json.dumps(self._kubeconfig(self.tokens[user])))
+        for user, token in self.tokens.items():
+            self._write(f"{user}.json", kubeconfig(f"https://{host}:{self.port}", self.ca, {"token": token}))
 
     def _write(self, name: str, text: str) -> Path:
         file = self.folder / name
         file.touch(mode=0o600)
         file.write_text(text)
         return file
-
-    def _kubeconfig(self, token: str) -> dict:
-        return {
-            "apiVersion": "v1", "kind": "Config", "current-context": "demo",
-            "clusters": [{"name": "demo", "cluster": {
-                "server": f"https://{self.host}:{self.port}", "certificate-authority": str(self.ca)}}],
-            "users": [{"name": "demo", "user": {"token": token}}],
-            "contexts": [{"name": "demo", "context": {"cluster": "demo", "user": "demo"}}]}
 
     def kubeconfig(self, user: str) -> Path:
         return self.folder / f"{user}.json"
@@ -116,15 +86,9 @@ class Plane:
         """Each asks only the member beside it, as where a machine has one of both."""
         return [
             self.tools["kube-apiserver"],
-            f"--etcd-servers=https://{self.host}:{self.members[number]}", f"--etcd-cafile={self.ca}",
-            f"--etcd-certfile={self.pair.cert}", f"--etcd-keyfile={self.pair.key}",
-            f"--bind-address={self.host}", f"--secure-port={self.api_servers[number]}",
-            f"--advertise-address={ADVERTISED.format(number)}",
-            f"--tls-cert-file={self.pair.cert}", f"--tls-private-key-file={self.pair.key}",
-            f"--token-auth-file={self.folder / 'tokens.csv'}", "--authorization-mode=RBAC",
-            "--service-account-issuer=https://kubernetes.default.svc",
-            f"--service-account-key-file={self.pair.cert}", f"--service-account-signing-key-file={self.pair.key}",
-            "--service-cluster-ip-range=10.96.0.0/16"]
+            *api_server_flags(f"https://{self.host}:{self.members[number]}", self.api_servers[number], self.ca,
+                              self.pair, self.pair, host=self.host, advertised=ADVERTISED.format(number)),
+            f"--token-auth-file={self.folder / 'tokens.csv'}", "--authorization-mode=RBAC"]
 
     def controller_manager(self) -> list[str]:
         return [*self._component("kube-controller-manager"), "--use-service-account-credentials",
