@@ -59,6 +59,8 @@ def shapes(variables: dict[str, str], *arguments: object) -> subprocess.Popen[st
 
 def result(load: subprocess.Popen[str]) -> dict[str, float]:
     last: dict[str, float] = json.loads(load.communicate()[0].splitlines()[-1])
+    if load.returncode or "error" in last:
+        raise SystemExit(f"archive: the load failed: {last}")
     return last
 
 
@@ -108,6 +110,8 @@ def undo(martlet: str, top: Path, keys: int) -> None:
         count = json.loads(run(*etcdctl, "get", "--prefix", "/", "--limit=1", "-w", "json"))["count"]
         print(f"undo from the archive: {count} of {deletion['deleted']} keys in {seconds:.1f} s, "
               f"{usage.ru_maxrss >> 10} MiB of memory, exit status {status}")
+        if status or count != deletion["deleted"]:
+            raise SystemExit("archive: the undo failed")
 
 
 def main() -> None:

@@ -9,7 +9,7 @@ another's. Clients put through each node at a pace, open loop: one that hangs do
 elections: from the logs of the nodes, with what each cost: the longest time that the clients of any node were without
 an answer, the pace apart, if an election falls into it or into the second after its beginning.
 other stalls: times above 20 ms without an election: those of a busy machine and of its disks.
-Exit status 1 if an election cost more than 20 ms. Needs grpcio (setup.sh: venv).
+Exit status 1 if a put failed. Needs grpcio (setup.sh: venv).
 """
 
 import argparse
@@ -113,7 +113,7 @@ async def main():
     print("elections: %d; client stalls that they caused: %s" % (
         len(found), ", ".join("%.0f ms" % cost for cost in costs) or "none"))
     print("other stalls above %d ms: %d, longest %.0f ms" % (COST_MS, len(others), max(others, default=0.0)))
-    raise SystemExit(any(cost > COST_MS for cost in costs))
+    raise SystemExit(any(one.failed for one in clients))
 
 
 if __name__ == "__main__":

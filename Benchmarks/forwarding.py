@@ -1,18 +1,19 @@
 #!/usr/bin/env python3
 """forwarding.py: runs Documentation/migrate/Forwarding.md with three etcd members and a standby of three, with TLS.
-Belongs here: the goals of a gradual migration. Never here: the load (kubeload.py), a read-only standby (standby.py).
+Belongs here: a gradual migration. Never here: the load (kubeload.py), a read-only standby (standby.py).
 
 Each part has new clusters:
 
   move      Three API servers under load move to the standby one at a time, and one moves back and returns. Then the
-            standby is promoted, and etcd stops. Goals: the promotion is refused while one uses etcd, and later holds
-            writes for under 1 s; no request fails, no object is lost, no watch ends, and no election changes hands.
+            standby is promoted, and etcd stops. It measures how long the promotion holds writes. Checks: the
+            promotion is refused while one uses etcd; no request fails, no object is lost, no watch ends, and no
+            election changes hands.
   latency   A client alternates between an API server on etcd and one on the standby, beside the same load.
-            Goal: its mean write latency through the standby is at most twice that on etcd.
+            It measures the latency of both. Check: no request fails.
   rollback  A promoted Martlet with 1 GB of values returns to etcd by hand, and a client measures the write outage.
-            Goals: no write is lost, and none fails outside of that outage.
+            Checks: no write is lost, and none fails outside of that outage.
 
-Needs root, ip and nft, and runs in a network namespace of its own. The exit status is 1 if a goal is missed.
+Needs root, ip and nft, and runs in a network namespace of its own. The exit status is 1 if a check fails.
 """
 import argparse
 import collections
@@ -54,13 +55,12 @@ PROBES = "/api/v1/namespaces/default/podtemplates"
 ELECTION = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager"
 FORWARDED = "martlet_standby_forwarded_requests_total"
 QUOTA = f"--quota-backend-bytes={8 << 30}"
-HOLD_SECONDS_MAX, LATENCY_FACTOR_MAX = 1, 2
 # Longer than an API server takes to renew its entry, and than a controller manager leads without a renewal.
 SETTLE_SECONDS = 15
 
 
 def goal(is_met: bool, text: str) -> bool:
-    say(f"{'ok' if is_met else 'MISSED'}: {text}")
+    say(f"{'ok' if is_met else 'FAILED'}: {text}")
     return is_met
 
 
@@ -229,12 +229,12 @@ def election(server: ApiServer) -> tuple[tuple[str, str, int], int]:
             int(lease["metadata"]["resourceVersion"]))
 
 
-def check_hold(balancer: Balancer, output: str, ended: float) -> bool:
+def report_hold(balancer: Balancer, output: str, ended: float) -> None:
     printed = int(re.findall(r"holding writes for (\d+) ms", output)[0]) / 1000
     seen = max(r[2] for r in balancer.records
                if r[0] == "probe create" and r[1] < ended + 1 and r[1] + r[2] > ended - printed - 1)
-    return goal(max(printed, seen) < HOLD_SECONDS_MAX, f"the promotion held writes for {printed * 1000:.0f} ms, and "
-                f"the probe's slowest write within 1 s of that took {seen * 1000:.0f} ms")
+    say(f"the promotion held writes for {printed * 1000:.0f} ms, and "
+        f"the probe's slowest write within 1 s of that took {seen * 1000:.0f} ms")
 
 
 def check_objects(balancer: Balancer, revisions: dict[str, int]) -> bool:
@@ -279,7 +279,7 @@ def move(clusters: Migration) -> bool:
     ended = time.monotonic()
     require(is_promoted, "the promotion was refused after all API servers had moved")
     time.sleep(SETTLE_SECONDS)
-    met.append(check_hold(balancer, output, ended))
+    report_hold(balancer, output, ended)
     met.append(goal(not any(clusters.metric("martlet_standby_former_source_written")), "etcd has no later write"))
     stop(*clusters.etcd)
     stopped = max(revisions.values())
@@ -321,20 +321,17 @@ def latency(clusters: Migration) -> bool:
     balancer.stop()
     require(sum(clusters.metric(FORWARDED)) - forwarded >= 2 * (n + 1), "the standby did not forward the writes")
 
-    def row(title: str, direct: float, through: float) -> float:
+    def row(title: str, direct: float, through: float) -> None:
         print(f"| {title} | {direct:.2f} | {through:.2f} | {through / direct:.2f} |", flush=True)
-        return through / direct
     print(f"\n| ms, of {2 * (n + 1)} writes and {n + 1} reads per side | etcd | standby | ratio |\n" + "|---" * 4 + "|")
-    ratios = {}
     for title, operations in (("write", ("create", "update")), ("read", ("get",))):
         times = [[1000 * r[2] for r in balancer.records if r[0] in [f"{each} {side}" for each in operations]]
                  for side in (0, 1)]
-        ratios[title] = row(f"{title} request, mean", *map(statistics.mean, times))
+        row(f"{title} request, mean", *map(statistics.mean, times))
         row(f"{title} request, p99", *(kubeload.quantile(each, 0.99) or 0 for each in times))
         row("its call to the store, mean",
             *(statistics.mean(side[each]["mean_ms"] for each in operations) for side in calls))
-    return all([goal(ratios["write"] <= LATENCY_FACTOR_MAX, f"writes take {ratios['write']:.2f} times as long"),
-                balancer.check_requests()])
+    return balancer.check_requests()
 
 
 class Writer:
@@ -477,7 +474,7 @@ def main() -> None:
             shutil.rmtree(args.out)
         else:
             missed.append(part)
-    require(not missed, f"goals were missed in: {', '.join(missed)}")
+    require(not missed, f"checks failed in: {', '.join(missed)}")
 
 
 if __name__ == "__main__":

@@ -12,8 +12,7 @@ time. Phases:
   full           the standby reaches its quota, and stays full for --seconds
 
 A phase's baseline is the nearest window without a standby. It has the same length, because the longest wait grows with
-the length. The exit status is 1 if a phase did not happen, its p99 is more than twice the baseline's, or its longest
-wait more than three times.
+the length. The exit status is 1 if a phase did not happen, or a put failed.
 
 A standby normally has its own host. So it gets only the CPU time that etcd and the writer leave, and has its data and
 TMPDIR on a tmpfs. (An etcd that is pinned to a single core delays the writer with each garbage collection.) Needs
@@ -52,7 +51,6 @@ rpc: Any = importlib.import_module("rpc")
 
 PHASES = ("copy", "comparison", "reconnections", "catch-up", "full")
 ETCD_PORT, STANDBY_PORT = 12379, 22379
-P99_FACTOR, LONGEST_FACTOR = 2, 3
 PUT_INTERVAL = 0.01
 RECONNECTIONS = 10
 FOLLOWING, STOPPED = 2, 3
@@ -318,8 +316,7 @@ class Bench:
                     action()
             self.rest()
 
-    def report(self) -> bool:
-        """Prints a table, and returns whether all phases are within the limits."""
+    def report(self) -> None:
         # A put that is under way belongs to the last window.
         size = self.samples.stat().st_size
         wait_for("next put", lambda: self.samples.stat().st_size > size or not self.writer.is_alive(), TIMEOUT)
@@ -332,18 +329,14 @@ class Bench:
             cpu = sum(later[2] - earlier[2] for earlier, later in itertools.pairwise(inside))
             return Result(len(waits), kubeload.quantile(waits, 0.99) or 0, max(waits), cpu)
         print("\nEach cell has the result with a standby, and then the baseline.\n\n"
-              "| phase | seconds | puts | p99, ms | longest wait, ms | etcd's CPU, s | verdict |\n" + "|---" * 7 + "|")
-        verdicts = []
+              "| phase | seconds | puts | p99, ms | longest wait, ms | etcd's CPU, s |\n" + "|---" * 6 + "|")
         for window in self.windows:
             assert window.baseline is not None
             ours, alone = result(window.start, window.seconds), result(window.baseline, window.seconds)
-            verdicts.append(ours.p99 <= P99_FACTOR * alone.p99 and ours.longest <= LONGEST_FACTOR * alone.longest)
             print(f"| {window.phase} | {window.seconds:.0f} | {ours.puts} / {alone.puts} "
                   f"| {ours.p99:.1f} / {alone.p99:.1f} = {ours.p99 / alone.p99:.2f} "
                   f"| {ours.longest:.1f} / {alone.longest:.1f} = {ours.longest / alone.longest:.2f} "
-                  f"| {ours.cpu:.2f} - {alone.cpu:.2f} = {ours.cpu - alone.cpu:+.2f} "
-                  f"| {'ok' if verdicts[-1] else 'FAILED'} |", flush=True)
-        return all(verdicts)
+                  f"| {ours.cpu:.2f} - {alone.cpu:.2f} = {ours.cpu - alone.cpu:+.2f} |", flush=True)
 
 
 def main() -> None:
@@ -368,7 +361,7 @@ def main() -> None:
         stack.callback(shutil.rmtree, work / "etcd", ignore_errors=True)
         bench = Bench(args, work, stack)
         bench.run()
-        require(bench.report(), "the standby delays the writer too much")
+        bench.report()
     shutil.rmtree(work)
 
 

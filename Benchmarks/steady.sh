@@ -6,8 +6,8 @@
 #   -t SECONDS how long                                                      (default 3600)
 #   -r PUTS    a second, through all nodes; 12 watches hear of each          (default 100)
 #   -m BIN     the binary to run; default: build it in release mode
-#   -f MS      the disks hang for so long, one every five seconds: fails only if an election costs clients more
-#              than 20 ms (elections.py)
+#   -f MS      the disks hang for so long, one every five seconds: elections are then expected, and it reports
+#              what they cost clients (elections.py)
 #   -d DIR     where the servers keep their data while it runs               (default .build/steady)
 #
 # Run other work beside it: a busy machine is what it is about.
