@@ -18,7 +18,8 @@ from availability.events import Event, Record
 from availability.faults import run
 from availability.measures import MEMBERS, SICK, Measures, Run, measure
 from availability.rig import Rig
-from availability.verdict import broken_promises, regressions
+from availability.standby.side import Seen
+from availability.verdict import broken_promises, regressions, standby_regressions, verdict_of
 from etcdctl import TOOLS
 from status import flags_of
 
@@ -115,3 +116,21 @@ def test_the_verdict_names_each_measure_that_is_worse_than_on_etcd() -> None:
         "go: lost leases: 1, against etcd's 0"]
     assert "go: the lease was lost" in broken_promises(bad, is_knowable=True)
     assert list(broken_promises(bad, is_knowable=False)) == []
+
+
+def test_a_known_limit_excuses_only_its_finding_in_its_cell() -> None:
+    def verdict(cell: str, **failing: range) -> str:
+        return verdict_of(cell, list(regressions(measured(**failing), measured())))
+    assert verdict("starved-cpu.leader") == "pass"
+    assert verdict("starved-cpu.leader", n0_livez=range(3, 27)) == "known limit"
+    assert verdict("starved-cpu.leader", n0_livez=range(3, 27), go=range(3, 13)) == "FAIL"
+    assert verdict("full-disk.leader", n0_livez=range(3, 27)) == "FAIL"
+
+
+def test_the_known_limit_of_a_standby_does_not_excuse_a_long_outage() -> None:
+    def verdict(role: str, outage: float, *lost: str) -> str:
+        findings = standby_regressions(Seen(350, 20, 5, 2, set()), Seen(350, 80, outage, 2, set(lost)))
+        return verdict_of(f"standby.slow-etcd-{role}", list(findings))
+    assert verdict("leader", 10) == "pass"
+    assert verdict("leader", 12, "lock", "manager") == "known limit"
+    assert verdict("leader", 30) == verdict("follower", 12) == verdict("follower", 5, "lock") == "FAIL"

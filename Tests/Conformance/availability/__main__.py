@@ -1,7 +1,7 @@
 """Runs lasting faults of one member on Martlet and etcd, and prints what their clients saw.
 
 A cell that has a result for the same binary and load is not run again. The exit status is 1 if a cell fails, or could
-not be run on a selected store.
+not be run on a selected store. A known limit (verdict.py) is reported as such, and is no failure.
 """
 
 from __future__ import annotations
@@ -23,6 +23,7 @@ from availability.cell import CELLS
 from availability.faults import FAULTS
 from availability.report import STORES, load, report
 from availability.standby.faults import FAULTS as STANDBY_FAULTS
+from availability.verdict import ACCEPTED
 
 CONFORMANCE = Path(__file__).resolve().parents[1]
 ENVIRONMENT = {name: value for name, value in os.environ.items()
@@ -105,7 +106,7 @@ def run_standby(options: argparse.Namespace) -> int:
     lines = [row.read_text() if row.exists() else f"| {cell} | | | | | not run |" for cell, row in rows.items()]
     print("\n| On etcd; through the standby | Failed | Outage, s | No success, s | Lost leases | Verdict |",
           "|---" * 6 + "|", *lines, sep="\n")
-    return int(not all(line.endswith("| pass |") for line in lines))
+    return int(not all(line.split("|")[-2].strip() in ACCEPTED for line in lines))
 
 
 def run_members(options: argparse.Namespace) -> int:
@@ -118,7 +119,7 @@ def run_members(options: argparse.Namespace) -> int:
     text, verdicts = report(options.results, options.cells)
     print(text, end="")
     if not options.store:
-        return int(set(verdicts) != {"pass"})
+        return int(not set(verdicts) <= ACCEPTED)
     return int("FAIL" in verdicts or not all(Path(options.results, *job, "run.json").exists() for job in jobs))
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from availability.events import Record
 from availability.faults import FAULTS
 from availability.measures import RECOVERY_SECONDS, Measures, Run, measure
-from availability.verdict import broken_promises, regressions
+from availability.verdict import broken_promises, is_known, regressions, verdict_of
 
 STORES = ("etcd", "martlet")
 OVERLOADED_INTERVAL_SECONDS = 1.15
@@ -59,7 +59,9 @@ def judge(results: Path, cell: str, etcd: Measures | str, martlet: Measures | st
                 failures += regressions(martlet, etcd)
             else:
                 gaps.append("the stores ran with different --seconds or --kube-bin")
-    return "FAIL" if failures else "not run" if gaps else "pass", failures + gaps
+    verdict = verdict_of(cell, failures)
+    reasons = [f"known limit: {failure}" if is_known(cell, failure) else failure for failure in failures]
+    return "not run" if gaps and verdict != "FAIL" else verdict, reasons + gaps
 
 
 def report(results: Path, cells: list[str]) -> tuple[str, list[str]]:
@@ -76,5 +78,6 @@ def report(results: Path, cells: list[str]) -> tuple[str, list[str]]:
                   for store, m in zip(STORES, both, strict=True)
                   if isinstance(m, Measures) and m.probe_interval > OVERLOADED_INTERVAL_SECONDS]
         verdicts.append(verdict)
-    total = f"{verdicts.count('pass')} passed, {verdicts.count('FAIL')} failed, {verdicts.count('not run')} not run."
+    total = (f"{verdicts.count('pass')} passed, {verdicts.count('known limit')} with a known limit, "
+             f"{verdicts.count('FAIL')} failed, {verdicts.count('not run')} not run.")
     return "\n\n".join("\n".join(part) for part in (rows, notes, [total]) if part) + "\n", verdicts

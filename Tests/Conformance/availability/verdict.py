@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from availability.measures import GRACE_SECONDS, Measures
+from availability.standby.side import Seen
 
 CONTRADICTION_SECONDS = 10
 NOISE_FACTOR = 1.25
@@ -15,6 +16,33 @@ NOISE_SECONDS = 3
 NOISE_REQUESTS = 5
 # Where etcd's recovery waits for a backoff of TCP or gRPC too, it is chance which store's comes first.
 BACKOFF_NOISE_SECONDS = 20
+# How much longer an outage may be through a standby. The second threshold bounds the known limit below.
+EXTRA_OUTAGE_SECONDS = (5, 15)
+# How the findings begin that Benchmarks.md explains. They do not fail a run, but any other finding in their cell does.
+KNOWN_LIMITS = {
+    "starved-cpu.leader": ("livez: seconds of failure",),
+    "starved-cpu.follower": ("livez: seconds of failure",),
+    "standby.slow-etcd-leader": ("the outage was over 5 s longer", "a lease was lost"),
+}
+ACCEPTED = {"pass", "known limit"}
+
+
+def is_known(cell: str, finding: str) -> bool:
+    return finding.startswith(KNOWN_LIMITS.get(cell, ()))
+
+
+def verdict_of(cell: str, findings: list[str]) -> str:
+    if not findings:
+        return "pass"
+    return "known limit" if all(is_known(cell, finding) for finding in findings) else "FAIL"
+
+
+def standby_regressions(direct: Seen, through: Seen) -> Iterator[str]:
+    """What was worse through the standby than directly on etcd."""
+    extra = max(through.outage - direct.outage, through.pause - direct.pause)
+    yield from (f"the outage was over {seconds} s longer" for seconds in EXTRA_OUTAGE_SECONDS if extra > seconds)
+    if through.lost - direct.lost:
+        yield "a lease was lost"
 
 
 def broken_promises(martlet: Measures, is_knowable: bool) -> Iterator[str]:

@@ -17,14 +17,13 @@ from availability.rig import Rig
 from availability.standby.faults import FAULTS
 from availability.standby.side import Seen, Side
 from availability.standby.sites import Sites
+from availability.verdict import standby_regressions, verdict_of
 
 MEGABYTES = 500
-EXTRA_OUTAGE_SECONDS = 5
 
 
 def row(cell: str, direct: Seen, through: Seen) -> str:
-    extra = max(through.outage - direct.outage, through.pause - direct.pause)
-    verdict = "pass" if extra <= EXTRA_OUTAGE_SECONDS and through.lost <= direct.lost else "FAIL"
+    verdict = verdict_of(cell, list(standby_regressions(direct, through)))
     sides = [(f"{seen.failed}/{seen.requests}", f"{seen.outage:.1f}", f"{seen.pause:.1f}",
               " and ".join(sorted(seen.lost)) or "none") for seen in (direct, through)]
     return f"| {cell} | {' | '.join(map('; '.join, zip(*sides, strict=True)))} | {verdict} |"
