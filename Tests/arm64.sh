@@ -26,14 +26,14 @@ cluster() {
   tar -C "$WORK" --strip-components=1 -xf "$(ls -t .build-arm64/packages/martlet-*-linux-arm64.tar.gz | sed -n 1p)"
   # The emulator is given no libraries, so the tarball must bring all of them.
   sed -i "s|^exec |exec '$("$CROSS" qemu)' |" "$WORK/martlet"
-  MARTLET_ARM64=$WORK/martlet pytest -m slow test_architectures.py "$@"
+  MARTLET_ARM64=$WORK/martlet pytest --target arm64-cluster "$@"
 }
 
 conformance() {
   printf '#!/bin/bash\nexec %q run %q "$@"\n' "$CROSS" "$ROOT/.build-arm64/release/martlet" >"$WORK/martlet"
   chmod 755 "$WORK/martlet"
   [ $# -gt 0 ] || set -- "${CONFORMANCE[@]}"
-  MARTLET_BIN=$WORK/martlet pytest -n 2 -m 'not timed and not slow and not soak' "$@"
+  MARTLET_BIN=$WORK/martlet pytest -n 2 -m 'not timed' "$@"
 }
 
 unit() {

@@ -26,6 +26,7 @@ from hosts import running_hosts
 from server import Server, client_loops, is_etcd
 from v2 import V2
 
+pytest_plugins = ["targets"]
 _serial = itertools.count(1)
 
 

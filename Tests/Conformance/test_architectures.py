@@ -19,10 +19,10 @@ from etcdctl import Etcdctl
 from migration import restore_flags
 from objects import object_value
 from server import Server, binary
+from targets import needs
 
 ARM64 = Path(os.environ.get("MARTLET_ARM64", ""))
-pytestmark = [pytest.mark.martlet, pytest.mark.slow,
-              pytest.mark.skipif("MARTLET_ARM64" not in os.environ, reason="run by `make arm64-cluster`")]
+pytestmark = [pytest.mark.martlet, pytest.mark.target("arm64-cluster"), needs("MARTLET_ARM64")]
 both_ways = pytest.mark.parametrize(("source", "target"), [(binary(), ARM64), (ARM64, binary())],
                                     ids=["to-arm64", "from-arm64"])
 

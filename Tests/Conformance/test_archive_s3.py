@@ -18,6 +18,7 @@ from client import Client
 from cluster import Cluster, wait_until
 from s3 import Bucket
 from server import Server, free_port
+from targets import needs
 
 pytestmark = pytest.mark.martlet
 
@@ -94,9 +95,9 @@ def test_random_points_have_the_clusters_hash(bucket):
 
 
 @pytest.mark.cluster
-@pytest.mark.slow
+@pytest.mark.target("recovery")
+@needs("MINIO")
 def test_a_hundred_points_from_minio_have_the_clusters_hash(monkeypatch, tmp_path):
-    assert os.environ.get("MINIO"), "MINIO has to name MinIO's binary"
     address = f"127.0.0.1:{free_port()}"
     (tmp_path / "backups").mkdir()
     use(monkeypatch, f"http://{address}")

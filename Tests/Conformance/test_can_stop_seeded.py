@@ -94,7 +94,7 @@ def test_a_yes_is_never_wrong(seed, tmp_path):
     assert play(seed, tmp_path) != "wrong yes"
 
 
-@pytest.mark.slow
+@pytest.mark.target("restarts")
 def test_many_rounds(tmp_path):
     seeds = range(*map(int, os.environ.get("MARTLET_RESTART_SEEDS", "0:200").split(":")))
     with ThreadPoolExecutor(6) as pool:

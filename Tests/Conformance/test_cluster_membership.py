@@ -49,7 +49,7 @@ def caught_up(cluster: Cluster, member: Member) -> None:
 # -- growing and shrinking --------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.target("soak"))])
 def test_K4_one_grows_and_shrinks_again_under_load(size):
     with Cluster(1) as cluster:
         first = cluster.members[0]

@@ -19,7 +19,7 @@ from history import Load
 from launch.certs import make_cluster_certificates
 from server import HOST, is_etcd
 
-pytestmark = [pytest.mark.cluster, pytest.mark.soak]
+pytestmark = [pytest.mark.cluster, pytest.mark.target("soak")]
 
 SECONDS = float(os.environ.get("MARTLET_SOAK_SECONDS", "600"))
 KINDS = ("KILL", "TERM", "STOP", "all", "cut", "one-way", "replace")

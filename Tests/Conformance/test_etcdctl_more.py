@@ -373,7 +373,7 @@ def test_make_mirror(ctl: Etcdctl) -> None:
         assert mirrored.ok("get", "m/", "--prefix") == ctl.ok("get", "m/", "--prefix")
 
 
-@pytest.mark.slow
+@pytest.mark.target("soak")
 def test_check_perf(ctl: Etcdctl) -> None:
     done = ctl.run("check", "perf", "--load=s", "--auto-compact", "--auto-defrag", seconds=120)
     verdicts = [line for line in done.stdout.splitlines() if line.startswith(("PASS", "FAIL"))]
@@ -384,7 +384,7 @@ def test_check_perf(ctl: Etcdctl) -> None:
     assert verdicts[3] == "PASS"
 
 
-@pytest.mark.slow
+@pytest.mark.target("soak")
 def test_check_datascale(ctl: Etcdctl) -> None:
     """Reads process_resident_memory_bytes from /metrics before and after 10,000 puts."""
     done = ctl.run("check", "datascale", "--load=s", seconds=120)

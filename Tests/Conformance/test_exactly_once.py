@@ -47,14 +47,14 @@ def test_two_leaders_fail_in_a_row():
 
 @pytest.mark.martlet
 @pytest.mark.netns
-@pytest.mark.soak
+@pytest.mark.target("soak")
 def test_soak_a_hundred_failovers():
     run(3, [(fault,) for fault in FAULTS * 25])
 
 
 @pytest.mark.martlet
 @pytest.mark.netns
-@pytest.mark.soak
+@pytest.mark.target("soak")
 def test_soak_every_pair_of_failures():
     run(5, list(itertools.product(FAULTS, repeat=2)))
 

@@ -18,7 +18,7 @@ from objects import ObjectLoad, check, fill, format_of
 from releases import older_release, skip_if_reads_version_2
 from server import Server, binary
 
-pytestmark = [pytest.mark.martlet, pytest.mark.slow]
+pytestmark = [pytest.mark.martlet, pytest.mark.target("upgrade")]
 
 
 @pytest.fixture

@@ -6,13 +6,11 @@ Belongs here: what Forwarding.md promises, on real processes. Never here: random
 
 from __future__ import annotations
 
-import os
 import signal
 import subprocess
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import grpc
 import pytest
@@ -22,6 +20,7 @@ from auth import READWRITE, ROOT_PASSWORD, Auth, Guarded
 from client import Client, compare, op_delete, op_put, op_range, op_txn
 from cluster import Cluster, wait_until
 from migration import etcdctl, etcdutl, martlet, refused, restore_flags, serving, tool
+from releases import older_release
 from schema import lock
 from server import Server, binary, make_certificates
 from standbys import at, error_of, repeating, restart, state
@@ -267,8 +266,7 @@ def test_a_promoted_cluster_returns_to_etcd_without_moving_its_clients(stack, fo
     assert ours.keepalive().ping(lease).TTL == 600
 
 
-@pytest.mark.slow
-@pytest.mark.skipif("MARTLET_OLD" not in os.environ, reason="needs an older release with standbys")
+@pytest.mark.target("upgrade")
 def test_it_needs_all_members_upgraded_and_can_return_to_the_older_release(stack):
     source, theirs = stack.enter_context(serving(etcd="3.5"))
     cluster = stack.enter_context(Cluster(3, flags=(f"--martlet-standby-of={source.url}",), start=False))
@@ -283,7 +281,7 @@ def test_it_needs_all_members_upgraded_and_can_return_to_the_older_release(stack
         revision = theirs.put(b"/direct").header.revision
         cluster.wait_revision(revision)
 
-    old, endpoints = Path(os.environ["MARTLET_OLD"]), f"--endpoints={cluster.endpoints}"
+    old, endpoints = older_release(), f"--endpoints={cluster.endpoints}"
     run(cluster.members, old)
     run(cluster.members[:2], binary())
     if "Version: 0.9." in subprocess.check_output([old, "--version"], text=True):

@@ -154,7 +154,7 @@ def disturb(member, network, choices):
     network.heal()
 
 
-@pytest.mark.parametrize("faults", [3, pytest.param(20, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("faults", [3, pytest.param(20, marks=pytest.mark.target("forwarding"))])
 def test_both_sides_see_one_store_through_faults_and_a_promotion(faults):
     seed = int(os.environ.get("MARTLET_SEED") or random.getrandbits(32))
     print(f"MARTLET_SEED={seed}")
@@ -185,7 +185,7 @@ def test_both_sides_see_one_store_through_faults_and_a_promotion(faults):
         print(f"{len(clients.calls)} calls and {len(clients.errors)} errors, {len(former)} of {len(history)} on etcd")
 
 
-@pytest.mark.parametrize("faults", [1, pytest.param(8, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("faults", [1, pytest.param(8, marks=pytest.mark.target("forwarding"))])
 def test_clients_see_one_store_through_faults_during_a_rollback(faults):
     seed = int(os.environ.get("MARTLET_SEED") or random.getrandbits(32))
     print(f"MARTLET_SEED={seed}")

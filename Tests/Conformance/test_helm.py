@@ -1,6 +1,6 @@
 """test_helm.py: installations, upgrades and rollbacks of the chart, by helm on a real API server, with running members.
 
-These need the programs of Kubernetes: `KUBE_BIN=DIR pytest -m slow test_helm.py`. Belongs here: that a release is
+These need the programs of Kubernetes: `make helm KUBE_BIN=DIR`. Belongs here: that a release is
 bootstrapped exactly once and keeps its size. Never here: the plain manifests (Tests/Kubernetes/plain.py).
 """
 
@@ -16,10 +16,10 @@ import pytest
 from cluster import wait_until
 from helmset import HelmSet
 from scaling import tell
+from targets import needs
 
 pytestmark = [
-    pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns, pytest.mark.slow,
-    pytest.mark.skipif("KUBE_BIN" not in os.environ, reason="KUBE_BIN names no programs of Kubernetes")]
+    pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns, pytest.mark.target("helm"), needs("KUBE_BIN")]
 SECONDS = 240.0
 # Helm 4 applies on the server by default. Helm 3 computes patches on the client, as Helm 4 does with this flag.
 APPLY_MODES = ["--server-side=true", "--server-side=false"]

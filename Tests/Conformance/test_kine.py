@@ -171,7 +171,7 @@ def test_directories_of_two_clusters_are_refused(tmp_path: Path) -> None:
     martlet("import", first, shutil.copytree(first, tmp_path / "copy"), "--dry-run")
 
 
-@pytest.mark.parametrize("cases", [25, pytest.param(500, marks=pytest.mark.soak)])
+@pytest.mark.parametrize("cases", [25, pytest.param(500, marks=pytest.mark.target("soak"))])
 @pytest.mark.parametrize("kind", [*SCHEMAS, "directory"])
 def test_damage_is_never_taken_for_the_truth(kind: str, cases: int, tmp_path: Path) -> None:
     source = make(kind, tmp_path / "source")

@@ -1,7 +1,7 @@
 """test_kubectl.py: `kubectl martlet`, and what the demonstration on Kubernetes says where something is missing.
 
 Belongs here: Deploy/, with real members. The demonstration itself takes the programs of Kubernetes, so it runs only
-where KUBE_BIN names their directory: `KUBE_BIN=DIR pytest -m slow test_kubectl.py`. Never here: requests of API
+where KUBE_BIN names their directory: `make helm KUBE_BIN=DIR`. Never here: requests of API
 servers (test_kubernetes.py).
 """
 
@@ -21,6 +21,7 @@ from client import Client
 from cluster import wait_until
 from launch import ports
 from server import HOST, REPOSITORY, Certificates, Server, binary, make_certificates
+from targets import needs
 
 pytestmark = pytest.mark.martlet
 
@@ -185,8 +186,8 @@ def test_the_demonstration_names_what_is_missing(tmp_path: Path):
     assert f"{tmp_path} has no kube-apiserver, kube-controller-manager, kube-scheduler\n" in done.stderr
 
 
-@pytest.mark.slow
-@pytest.mark.skipif("KUBE_BIN" not in os.environ, reason="KUBE_BIN names no programs of Kubernetes")
+@pytest.mark.target("helm")
+@needs("KUBE_BIN")
 def test_the_demonstration():
     done = demonstrate(f"--kube-bin={os.environ['KUBE_BIN']}")
     assert done.returncode == 0, done.stdout + done.stderr

@@ -33,7 +33,7 @@ from migration import martlet, refused, tool
 from postgres import NAMESPACE, PATRONIS, SCOPE, TTL, Instance, Instances
 from server import HOST, is_etcd
 
-pytestmark = [pytest.mark.cluster, pytest.mark.slow]
+pytestmark = [pytest.mark.cluster, pytest.mark.target("patroni")]
 USER, PASSWORD = "patroni", "patroni-secret"
 LEADER_KEY = f"{NAMESPACE}{SCOPE}/leader".encode()
 # etcd's gateway refuses calls whose client certificate has a common name while that names users.

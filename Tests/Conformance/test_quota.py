@@ -314,7 +314,7 @@ def test_a_standby_counts_its_source_and_refuses_only_after_its_promotion():
                     ours.put(b"/r/a/new")
 
 
-@pytest.mark.slow
+@pytest.mark.target("upgrade")
 @pytest.mark.cluster
 def test_an_older_leader_ignores_the_rules_and_cannot_make_the_counts_wrong():
     if "--each-child" in quota_help(older_release()):
@@ -348,7 +348,7 @@ def test_an_older_leader_ignores_the_rules_and_cannot_make_the_counts_wrong():
         cluster.check_same()
 
 
-@pytest.mark.slow
+@pytest.mark.target("upgrade")
 @pytest.mark.cluster
 def test_a_release_without_current_bytes_enforces_its_own_rules_and_preserves_the_others(tmp_path):
     if "--each-child" not in (text := quota_help(older_release())) or "--current-bytes" in text:

@@ -30,8 +30,9 @@ from launch.processes import Failure
 from migration import martlet, tool
 from quotas import RECOMMENDED
 from server import binary
+from targets import needs
 
-pytestmark = [pytest.mark.martlet, pytest.mark.slow]
+pytestmark = [pytest.mark.martlet, pytest.mark.target("quota-kubernetes"), needs("KUBE_BIN")]
 
 QUOTA_BYTES = 32 << 20
 # The API server keeps one to two intervals of history. The updates must fill etcd in that time.
@@ -52,7 +53,6 @@ DEFINITION = {
 @pytest.fixture
 def control(tmp_path, monkeypatch, request):
     """An API server on one member of the store that the parameter names."""
-    assert os.environ.get("KUBE_BIN"), "KUBE_BIN has to name a directory with Kubernetes' binaries"
     control = Control(tmp_path, find_tools(Path(os.environ["KUBE_BIN"])) | {"martlet": str(binary())}, 1)
     plane, usual = control.plane, control.plane.api_server
     url = f"https://{plane.host}:{plane.members[1]}"

@@ -26,6 +26,7 @@ from launch.certs import make_cluster_certificates
 from launch.processes import Process
 from migration import everything, leases, tool
 from server import REPOSITORY, binary, free_port
+from targets import needs
 from traffic import Traffic
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
@@ -126,7 +127,8 @@ def start_api_server(operator, traffic):
     return process
 
 
-@pytest.mark.parametrize("megabytes", [1, pytest.param(1000, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("megabytes", [
+    1, pytest.param(1000, marks=[pytest.mark.target("forwarding"), needs("KUBE_BIN")])])
 def test_the_command_fails_no_request_and_ends_with_equal_stores(operator, megabytes):
     cluster, is_full_size = operator.cluster, megabytes > 1
     ours = cluster.client(0)

@@ -21,7 +21,7 @@ from migration import martlet
 from releases import has_restart_checks, older_release, reads_version_2, skip_if_reads_version_2
 from server import Server, binary
 
-pytestmark = [pytest.mark.martlet, pytest.mark.slow]
+pytestmark = [pytest.mark.martlet, pytest.mark.target("upgrade")]
 
 
 @pytest.fixture

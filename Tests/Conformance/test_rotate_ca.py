@@ -91,7 +91,8 @@ def test_each_step_waits_for_the_last_member_and_no_request_fails(hosts):
         client.put(b"k")
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 12))])
+@pytest.mark.parametrize("seed", [
+    0, *(pytest.param(seed, marks=pytest.mark.target("restarts")) for seed in range(1, 12))])
 def test_no_order_of_commands_breaks_the_cluster(hosts, seed):
     chance = random.Random(seed)
     for number in range(20):

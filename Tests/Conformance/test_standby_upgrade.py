@@ -21,6 +21,7 @@ from cluster import Cluster, wait_until
 from migration import events, everything, fill, leases, serving, tool
 from scrape import Scrape
 from standbys import FAST, repeating, state, wait_following
+from targets import needs
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
 
@@ -113,8 +114,8 @@ def test_it_follows_an_upgrade_from_3_4_to_3_5():
     follow_upgrades({"3.5": tool("etcd-3.5")})
 
 
-@pytest.mark.slow
-@pytest.mark.skipif(not os.environ.get("ETCD_3_6"), reason="ETCD_3_6 names no etcd 3.6")
+@pytest.mark.target("upgrade")
+@needs("ETCD_3_6")
 def test_it_follows_upgrades_to_later_releases():
     later = {"3.6": os.environ["ETCD_3_6"], "3.7": os.environ.get("ETCD_3_7")}
     follow_upgrades({"3.5": tool("etcd-3.5")} | {name: Path(path).resolve() for name, path in later.items() if path})

@@ -68,7 +68,7 @@ def test_one_member_shows_all_and_its_own_history():
         assert document()["viewed_from"] == member.name
 
 
-@pytest.mark.slow
+@pytest.mark.target("browser")
 @pytest.mark.cluster
 def test_in_a_browser(tmp_path):
     """MARTLET_SCREENSHOTS names a directory for the pictures."""

@@ -22,8 +22,9 @@ from launch.control import Control, find_tools
 from launch.processes import Failure
 from migration import martlet
 from server import binary, free_port
+from targets import needs
 
-pytestmark = [pytest.mark.martlet, pytest.mark.slow]
+pytestmark = [pytest.mark.martlet, pytest.mark.target("recovery"), needs("KUBE_BIN")]
 
 KINDS = "deployments,replicasets,pods,secrets,configmaps,serviceaccounts,services,shops"
 DEFINITION = {
@@ -36,7 +37,6 @@ DEFINITION = {
 
 @pytest.fixture
 def control(tmp_path, monkeypatch, request):
-    assert os.environ.get("KUBE_BIN"), "KUBE_BIN has to name a directory with Kubernetes' binaries"
     plane = Control(tmp_path, find_tools(Path(os.environ["KUBE_BIN"])) | {"martlet": str(binary())}, 1)
     plane.processes.environment.update(ETCD_MARTLET_BACKUP_DIR=str(tmp_path / "backups"),
                                        ETCD_MARTLET_BACKUP_CONTINUOUS="true")

@@ -137,6 +137,7 @@ class Pair:
 
 
 @pytest.mark.martlet
+@pytest.mark.target("v2", gate=True)
 def test_random_requests_are_answered_as_by_etcd(pair):
     sequence = Sequence(SEED)
     asked = Pair([server.endpoint for server in pair], sequence)

@@ -53,7 +53,7 @@ conformance() {
   cd Tests/Conformance
   ./tools.sh
   MARTLET_BIN=$BUILD/debug/martlet watched conformance \
-    ./as_root.sh "$MARTLET_TOOLS/venv/bin/python" -m pytest -q -n 2 -m 'not timed and not slow and not soak' "$@"
+    ./as_root.sh "$MARTLET_TOOLS/venv/bin/python" -m pytest -q -n 2 -m 'not timed' "$@"
 }
 
 case ${1:-} in
