@@ -37,10 +37,12 @@ INCREMENTAL := --scratch-path .build-dev --disable-index-store $(WHOLE_MODULES)
 # Tools and Python environments of the conformance tests; they are kept between runs.
 export MARTLET_TOOLS ?= $(CURDIR)/.venv
 PYTHON = $(MARTLET_TOOLS)/venv/bin/python
+# The tests run in their own directory, so they get the programs that the caller names by absolute paths.
+PROGRAMS = $(strip $(if $(OLD),MARTLET_OLD='$(abspath $(OLD))') \
+    $(foreach name,KUBE_BIN MINIO ETCD_3_6 ETCD_3_7,$(if $($(name)),$(name)='$(abspath $($(name)))')))
+AS_ROOT = ./as_root.sh
 # Many container images disable the bytecode cache; every worker would then compile all tests again.
-PYTEST = PYTHONDONTWRITEBYTECODE= ./as_root.sh $(PYTHON) -m pytest
-# The conformance tests that belong to `make test`.
-GATE := not slow and not soak
+PYTEST = env -C Tests/Conformance PYTHONDONTWRITEBYTECODE= $(PROGRAMS) $(AS_ROOT) $(PYTHON) -m pytest -q
 UNIT := .build-unit/debug/martletPackageTests.xctest --testing-library swift-testing
 # The conformance tests mostly wait for elections and restarts, so it takes eight workers to keep two cores busy.
 JOBS ?= 8
@@ -63,7 +65,7 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
 
 .PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
         unit unit-build unit-run conformance conformance-ready conformance-tools conformance-parallel \
-        conformance-timed test test-module test-file crash power-loss soak restarts \
+        conformance-timed test test-module test-file crash power-loss soak restarts forwarding helm \
         statefulset upgrade patroni browser v2 standby-sim bench-standby bench-forwarding bench-quota quota-kubernetes \
         recovery archive-model availability greedy greedy-fleets fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
         sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
@@ -104,6 +106,8 @@ help:
 	@echo '  make kubernetes      test the chart, the manifests and kubeadm on a real, confined node (needs root);'
 	@echo '                       IMAGE=FILE skips the build, and OLD_IMAGE=FILE is the image to upgrade from'
 	@echo '  make upgrade         test a rolling upgrade under load from OLD=BINARY, and the downgrade'
+	@echo '  make forwarding      check long histories through a forwarding standby; roll back 1 GB with KUBE_BIN=DIR'
+	@echo '  make helm            test the chart and the failover demo with real Kubernetes controllers (KUBE_BIN=DIR)'
 	@echo '  make recovery        restore 100 points from MINIO=BINARY; undo a namespace deletion with KUBE_BIN=DIR'
 	@echo '  make quota-kubernetes test a prefix quota against runaway clients of a real API server (KUBE_BIN=DIR)'
 	@echo '  make archive-model   test backup and restore under random actions of operators (SEEDS=1..1000)'
@@ -207,13 +211,12 @@ conformance: conformance-ready
 	@$(MAKE) --no-print-directory --keep-going -j1 conformance-parallel conformance-timed
 
 # The seed is printed first, so that a run that is killed shows it too.
-conformance-parallel: SELECTION = -m 'not timed and $(GATE)' -n $(JOBS) --dist worksteal
-conformance-timed: SELECTION = -m 'timed and $(GATE)'
+conformance-parallel: SELECTION = -m 'not timed' -n $(JOBS) --dist worksteal
+conformance-timed: SELECTION = -m 'timed'
 conformance-parallel conformance-timed:
-	@cd Tests/Conformance; \
-	export MARTLET_CRASH_SEED=$${MARTLET_CRASH_SEED:-$$SRANDOM}; \
+	@export MARTLET_CRASH_SEED=$${MARTLET_CRASH_SEED:-$$SRANDOM}; \
 	echo "The kill -9 tests run with MARTLET_CRASH_SEED=$$MARTLET_CRASH_SEED."; \
-	$(PYTEST) -q --durations=15 $(SELECTION)
+	$(PYTEST) --durations=15 $(SELECTION)
 
 conformance-ready: testbed conformance-tools
 
@@ -235,8 +238,8 @@ test-file: setup setup-python conformance-tools
 	$(if $(wildcard Tests/Conformance/$(or $(notdir $(FILE)),none)),,$(error FILE must name a file in Tests/Conformance))
 	swift build --product martlet $(INCREMENTAL)
 	$(if $(findstring testbed,$(FILE)),swift build --product martlet-testbed $(INCREMENTAL))
-	cd Tests/Conformance && MARTLET_BIN='$(CURDIR)/.build-dev/debug/martlet' \
-	    $(PYTEST) -q $(notdir $(FILE)) $(if $(FILTER),-k '$(FILTER)') $(FLAGS)
+	MARTLET_BIN='$(CURDIR)/.build-dev/debug/martlet' \
+	    $(PYTEST) $(notdir $(FILE)) $(if $(FILTER),-k '$(FILTER)') $(FLAGS)
 
 crash: build
 	Tests/Conformance/tools.sh
@@ -254,14 +257,11 @@ soak upgrade recovery patroni: export MARTLET_FAST_FAILOVER = 1
 
 restarts: build
 	Tests/Conformance/tools.sh --etcd
-	cd Tests/Conformance && $(PYTEST) -q -s -m slow test_can_stop_seeded.py
-	cd Tests/Conformance && $(PYTEST) -q -m slow -n 4 test_rotate_ca.py
+	$(PYTEST) --target $@ -s
 
-# The second pytest run has etcdctl's own performance and data size checks, which take minutes.
 soak: build
 	Tests/Conformance/tools.sh
-	cd Tests/Conformance && $(PYTEST) -q -s -m soak
-	cd Tests/Conformance && $(PYTEST) -q -m slow test_etcdctl_more.py
+	$(PYTEST) --target $@ -s
 
 GO_CLIENTS = $(or $(PEER_PREFIX),$(HOME)/.cache/etcd-peer)/bin/availability-clients
 $(GO_CLIENTS): Tests/Conformance/availability/clients.go
@@ -298,8 +298,7 @@ kubernetes: $(if $(IMAGE),,image)
 
 upgrade: build
 	Tests/Conformance/tools.sh --etcd
-	cd Tests/Conformance && MARTLET_OLD='$(abspath $(OLD))' $(PYTEST) -q -s -m slow \
-	    test_rolling_upgrade.py test_format_upgrade.py test_quota.py
+	$(PYTEST) --target $@ -s
 
 archive-model: SEEDS = 1..1000
 archive-model: unit-build
@@ -311,28 +310,28 @@ standby-sim: unit-build
 
 recovery: build
 	Tests/Conformance/tools.sh
-	cd Tests/Conformance && MINIO='$(abspath $(MINIO))' KUBE_BIN='$(abspath $(KUBE_BIN))' $(PYTEST) -q -s -m slow \
-	    test_archive_s3.py test_undo_kubernetes.py
+	$(PYTEST) --target $@ -s
 
-quota-kubernetes: build
+forwarding helm quota-kubernetes: build
 	Tests/Conformance/tools.sh
 	Tests/Conformance/tools.sh --etcd
-	cd Tests/Conformance && KUBE_BIN='$(abspath $(KUBE_BIN))' $(PYTEST) -q -s -m slow test_quota_kubernetes.py
+	$(PYTEST) --target $@ -s
 
 # Without as_root.sh: under root, PostgreSQL runs as the user `postgres`, which a user namespace does not have.
+patroni: AS_ROOT =
 patroni: build
 	Tests/Conformance/tools.sh --etcd
 	Tests/Conformance/tools.sh --patroni
-	cd Tests/Conformance && $(PYTHON) -m pytest -q -m slow test_patroni.py
+	$(PYTEST) --target $@
 
 # The screenshots are kept, so that somebody can look at them.
 browser: build
 	Tests/Conformance/tools.sh --browser
-	cd Tests/Conformance && MARTLET_SCREENSHOTS='$(CURDIR)/.build/screenshots' $(PYTEST) -q -m slow test_status_page.py
+	MARTLET_SCREENSHOTS='$(CURDIR)/.build/screenshots' $(PYTEST) --target $@
 
 v2: build
 	Tests/Conformance/tools.sh --etcd
-	cd Tests/Conformance && MARTLET_V2_REQUESTS=100000 MARTLET_V2_SEED=$(or $(SEED),22) $(PYTEST) -q test_v2_random.py
+	MARTLET_V2_REQUESTS=100000 MARTLET_V2_SEED=$(or $(SEED),22) $(PYTEST) --target $@
 
 testbed-seeds: testbed
 	Tests/Conformance/tools.sh
@@ -402,8 +401,6 @@ bench-forwarding: build
 	Tests/Conformance/tools.sh --etcd
 	$(PYTHON) Benchmarks/forwarding.py --martlet $(MARTLET) --kube-bin '$(KUBE_BIN)' \
 	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' --etcdctl '$(MARTLET_TOOLS)/bin/etcdctl-3.5' $(BENCH)
-	$(if $(BENCH),,cd Tests/Conformance && KUBE_BIN='$(abspath $(KUBE_BIN))' $(PYTEST) -q -s -m slow \
-	    test_rollback_manual.py test_forwarding_history.py)
 
 bench-quota: build
 	Tests/Conformance/tools.sh
