@@ -10,6 +10,7 @@ import random
 import re
 import shutil
 import subprocess
+import threading
 import time
 import urllib.request
 from contextlib import ExitStack
@@ -298,6 +299,21 @@ def test_a_split_brain_is_reported_until_the_old_site_follows(stack):
     martlet("resync", "--replace", "--yes", at(old))
     wait_until(lambda: status(at(new))["exit"] < 2, "the end of the finding")
     assert metric(new, "martlet_standby_former_source_written") == 0
+
+
+def test_a_resync_is_not_refused_for_the_attempt_that_it_interrupts(stack):
+    old, theirs = stack.enter_context(serving())
+    new, _ = follow(stack, old.url)
+    martlet("promote", "--force", "--yes", at(new))
+    theirs.put(b"/stray")
+    slow = stack.enter_context(Balancer(new.port, bytes_per_second=500))
+    old.stop()
+    old.flags.append(f"--martlet-standby-of=http://{slow.endpoint}")
+    old.start()
+    martlet("demote", "--yes", at(old))
+    wait_until(lambda: metric(old, "martlet_standby_lag_revisions") > 0, "the middle of an attempt", 60)
+    threading.Timer(0.5, setattr, (slow, "bytes_per_second", 0)).start()
+    martlet("resync", "--replace", "--yes", at(old))
 
 
 def test_a_write_after_many_revocations_on_the_former_source_is_found(stack):
