@@ -63,13 +63,8 @@ SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -Xfrontend -Xswiftc -assume-single-threaded \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
-.PHONY: help setup setup-python build testbed testbed-seeds run cluster demo-kubernetes format lint \
-        unit unit-build unit-run conformance conformance-ready conformance-tools conformance-parallel \
-        conformance-timed test test-module test-file crash power-loss soak restarts forwarding helm \
-        statefulset upgrade patroni browser v2 standby-sim bench-standby bench-forwarding bench-quota quota-kubernetes \
-        recovery archive-model availability greedy greedy-fleets fuzz bench bench-archive bench-cluster bench-kubernetes failover steady sim sim-build \
-        sim-figures sim-ledger sim-twice harness lab kubernetes deb tarball image image-index try-packages \
-        test-arm64 arm64-cluster arm64-conformance arm64-unit arm64-sim races clean
+# No target with a plain name is a file.
+.PHONY: $(shell sed -n 's/^\([a-z][a-z0-9 -]*\):.*/\1/p' Makefile)
 
 help:
 	@echo 'Run:'
@@ -87,12 +82,14 @@ help:
 	@echo '  make clean           remove build and test artifacts'
 	@echo 'Test:'
 	@echo '  make test            run lint, the unit tests, and the conformance tests with real clients'
+	@echo '  make release-check   run every long suite below that a release must pass (PARTS="crash soak", FLAGS=--list)'
 	@echo '  make test-module     run the unit tests of one MODULE=Member, built incrementally (FILTER=REGEX)'
 	@echo '  make test-file       run one conformance FILE=test_lease.py, built incrementally (FILTER=WORD)'
 	@echo '  make unit            run only lint and the unit tests'
 	@echo '  make conformance     run only the conformance tests'
 	@echo '  make lint            check the format of Swift files; run ruff and mypy on Python files'
 	@echo '  make format          format the Swift sources'
+	@echo 'Long suites:'
 	@echo '  make crash           kill -9 under load and check that no acknowledged write is lost (ROUNDS=200)'
 	@echo '  make power-loss      test power failures and disk errors on ext4, XFS and btrfs (needs root;'
 	@echo '                       STATES=2000, FLAGS=--help)'
@@ -110,6 +107,8 @@ help:
 	@echo '  make helm            test the chart and the failover demo with real Kubernetes controllers (KUBE_BIN=DIR)'
 	@echo '  make recovery        restore 100 points from MINIO=BINARY; undo a namespace deletion with KUBE_BIN=DIR'
 	@echo '  make quota-kubernetes test a prefix quota against runaway clients of a real API server (KUBE_BIN=DIR)'
+	@echo '  make later-etcd      test a standby while its source is upgraded to ETCD_3_6=BINARY and ETCD_3_7=BINARY'
+	@echo '  make explore         try every order of events on real Raft nodes, within bounds (STATES=500000)'
 	@echo '  make archive-model   test backup and restore under random actions of operators (SEEDS=1..1000)'
 	@echo '  make standby-sim     simulate a source and its standby through faults and promotions (SEEDS=1..200)'
 	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both, from Debian and PyPI)'
@@ -120,6 +119,8 @@ help:
 	@echo '  make races           run the threaded unit tests and real clusters under ThreadSanitizer'
 	@echo '  make test-arm64      on amd64, test the arm64 build under qemu-user; its parts are'
 	@echo '                       arm64-cluster, arm64-conformance, arm64-unit and arm64-sim'
+	@echo '  make library         build the DocC catalogs, and a package that depends on Raft by version'
+	@echo '  make rebuilds        check that an incremental build leaves no stale code'
 	@echo '  make try-packages    test install, upgrade, removal, migration from etcd and rollback on clean systems'
 	@echo 'Deterministic simulation and failover experiments:'
 	@echo '  make sim             simulate whole clusters with new seeds for TIME=60 seconds (FLAGS=--short adds flags);'
@@ -140,7 +141,7 @@ help:
 	@echo '                       a real API server (KUBE_BIN=DIR; needs root)'
 	@echo '  make bench-forwarding move three real API servers from etcd to a forwarding standby; measure its latency, and a'
 	@echo '                       rollback of 1 GB (KUBE_BIN=DIR PEER=ETCD; needs root; BENCH=--help lists the parts)'
-	@echo '  make bench-quota     measure the cost of quotas by prefix (needs valgrind; OLD=BINARY adds an older release)'
+	@echo '  make bench-quota     measure the cost of quotas by prefix (OLD=BINARY adds an older release)'
 	@echo '  make failover        compare failover time with etcd, with three members and TLS'
 	@echo '  make steady          check that an hour of steady load on three members causes no election'
 	@echo '                       (STEADY="-t 60" for one minute)'
@@ -227,6 +228,12 @@ conformance-tools:
 test: setup setup-python
 	@Tools/gate.sh
 
+release-check: setup-python
+	@PYTHONPATH=Tools exec python3 -m release $(PARTS) $(FLAGS) --without $(WITHOUT)
+
+library rebuilds: setup
+	Tools/release/$@.sh
+
 TESTED_MODULES = $(sort Fuzz $(patsubst Tests/%Tests,%,$(wildcard Tests/*Tests)))
 test-module: setup
 	$(if $(filter $(TESTED_MODULES),$(MODULE)),,$(error MODULE must be one of: $(TESTED_MODULES)))
@@ -257,7 +264,7 @@ soak upgrade recovery patroni: export MARTLET_FAST_FAILOVER = 1
 
 restarts: build
 	Tests/Conformance/tools.sh --etcd
-	$(PYTEST) --target $@ -s
+	$(PYTEST) --target $@ -n 4 -rfEsP
 
 soak: build
 	Tests/Conformance/tools.sh
@@ -266,6 +273,8 @@ soak: build
 GO_CLIENTS = $(or $(PEER_PREFIX),$(HOME)/.cache/etcd-peer)/bin/availability-clients
 $(GO_CLIENTS): Tests/Conformance/availability/clients.go
 	Benchmarks/setup.sh
+
+go-tools: $(GO_CLIENTS)
 
 # Martlet is built unless MARTLET names a binary. Each cell runs under an as_root.sh of its own.
 availability: RESULTS = .build/availability
@@ -277,10 +286,11 @@ availability: $(if $(filter file,$(origin MARTLET)),build) $(GO_CLIENTS)
 
 FLEETS = cd Tests/Conformance && ./as_root.sh $(PYTHON) -m greedy.parity $(if $(SEED),--seed $(SEED))
 
+greedy: FLEET_SECONDS = 600
 greedy: build
 	Tests/Conformance/tools.sh --etcd
 	cd Tests/Conformance && ./as_root.sh $(PYTHON) -m greedy --seconds 1800 $(if $(SEED),--seed $(SEED)) $(FLAGS)
-	$(if $(filter --help,$(FLAGS)),,$(FLEETS) --seconds 600)
+	$(if $(filter --help,$(FLAGS)),,$(FLEETS) --seconds $(FLEET_SECONDS))
 
 greedy-fleets: build
 	Tests/Conformance/tools.sh --etcd
@@ -296,24 +306,32 @@ kubernetes: $(if $(IMAGE),,image)
 	@if ! { hash ip curl && [ -x /usr/bin/python3 ]; } 2>/dev/null; then $(call install,iproute2 curl python3); fi
 	Tests/Kubernetes/run.sh $(or $(IMAGE),"$$(ls -t .build/packages/martlet-*-image-amd64.tar | sed -n 1p)") $(OLD_IMAGE)
 
-upgrade: build
+upgrade later-etcd: build
 	Tests/Conformance/tools.sh --etcd
 	$(PYTEST) --target $@ -s
 
+# The unit tests that can search more than the gate lets them, without the other modules' tests.
+MODELS := $(subst .build-unit,.build-models,$(UNIT))
+models-build: setup
+	MARTLET_UNIT=1 MARTLET_MODULES=Backup,Raft,Standby swift build --build-tests --scratch-path .build-models $(UNIT_FLAGS)
+
+explore: STATES = 500000
+explore: models-build
+	MARTLET_EXPLORE_STATES=$(STATES) $(MODELS) --filter ExplorationTests/deep
+
 archive-model: SEEDS = 1..1000
-archive-model: unit-build
-	MARTLET_SEEDS=$(SEEDS) $(UNIT) --filter OperatorModelTests
+archive-model: models-build
+	MARTLET_SEEDS=$(SEEDS) $(MODELS) --filter OperatorModelTests
 
 standby-sim: SEEDS = 1..200
-standby-sim: unit-build
-	MARTLET_SEEDS=$(SEEDS) $(UNIT) --filter StandbySimulationTests
+standby-sim: models-build
+	MARTLET_SEEDS=$(SEEDS) $(MODELS) --filter StandbySimulationTests
 
 recovery: build
 	Tests/Conformance/tools.sh
 	$(PYTEST) --target $@ -s
 
 forwarding helm quota-kubernetes: build
-	Tests/Conformance/tools.sh
 	Tests/Conformance/tools.sh --etcd
 	$(PYTEST) --target $@ -s
 
@@ -338,11 +356,16 @@ testbed-seeds: testbed
 	$(PYTHON) Tests/Conformance/samples.py $(FLAGS)
 
 # Rebuilds the server with coverage, which is too slow for `make test`; there, FuzzTests run fixed inputs instead.
-fuzz: setup
+fuzz-build: setup
+	MARTLET_FUZZ=1 swift build -c release --scratch-path .build-fuzz
+
+fuzz: fuzz-build
 	Fuzz/run.sh $(SECONDS_PER_TARGET)
 
-races: setup
+races-build: setup
 	Tests/Races/run.sh build $(UNIT_FLAGS)
+
+races: races-build
 	Tests/Races/run.sh unit
 	Tests/Races/run.sh conformance
 
@@ -366,8 +389,9 @@ sim-twice: sim-build
 	$(SIM) --short --twice --keep-going --no-minimise --no-files --count $(COUNT) \
 	    $(if $(SEED),--from $(SEED))
 
+sim-ledger: LEDGER = Simulation/Ledger.md
 sim-ledger: sim-build
-	$(SIM) --ledger Simulation/Ledger.md --time $(TIME)
+	$(SIM) --ledger $(LEDGER) --time $(TIME)
 
 # Builds in seconds, because it needs only the consensus core.
 lab:
@@ -386,8 +410,7 @@ bench-cluster: setup
 bench-kubernetes:
 	Benchmarks/kubebench.py $(SERVERS) $(if $(KUBE_BIN),--kube-bin '$(KUBE_BIN)') $(KUBE_BENCH)
 
-bench-archive: build
-	Benchmarks/setup.sh
+bench-archive: build go-tools
 	Benchmarks/archive.py $(MARTLET) $(BENCH)
 
 bench-standby: build
@@ -403,6 +426,7 @@ bench-forwarding: build
 	    --store '$(or $(PEER),$(MARTLET_TOOLS)/bin/etcd-3.5)' --etcdctl '$(MARTLET_TOOLS)/bin/etcdctl-3.5' $(BENCH)
 
 bench-quota: build
+	@if ! hash valgrind 2>/dev/null; then $(call install,valgrind); fi
 	Tests/Conformance/tools.sh
 	$(PYTHON) Benchmarks/quota.py $(MARTLET) $(if $(OLD),--old '$(OLD)') $(BENCH)
 
@@ -425,12 +449,13 @@ image-index:
 
 test-arm64: arm64-cluster arm64-conformance arm64-unit arm64-sim
 
-arm64-cluster: build
+arm64-build:
 	$(MAKE) --no-print-directory tarball ARCH=arm64
+
+arm64-cluster: build arm64-build
 	Tests/arm64.sh cluster
 
-arm64-conformance:
-	$(MAKE) --no-print-directory build ARCH=arm64
+arm64-conformance: arm64-build
 	Tests/arm64.sh conformance
 
 # Debian lacks the library of Swift Testing's overlay for Foundation, which these tests do not use.

@@ -323,7 +323,7 @@ for target in package.targets {
     }
 }
 
-// Fuzz/run.sh builds the fuzzers and nothing else: the same modules, but with coverage for libFuzzer.
+// `make fuzz` builds the fuzzers and nothing else: the same modules, but with coverage for libFuzzer.
 if Context.environment["MARTLET_FUZZ"] != nil {
     let coverage = "-sanitize=fuzzer"
     package.products = []

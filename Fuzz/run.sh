@@ -1,9 +1,8 @@
 #!/bin/sh
-# Builds the fuzzers and runs each for a bounded time: run.sh [seconds each]. New inputs are kept outside the tree; an
+# Runs each fuzzer that `make fuzz` has built: run.sh [seconds each]. New inputs are kept outside the tree; an
 # input that breaks something is written to the current directory as crash-*.
 set -eu
 cd "$(dirname "$0")"
-MARTLET_FUZZ=1 swift build -c release --package-path .. --scratch-path ../.build-fuzz
 found=$(mktemp -d)
 trap 'rm -rf "$found"' EXIT
 for FUZZER in $(ls Corpus); do

@@ -268,6 +268,8 @@ def test_a_promoted_cluster_returns_to_etcd_without_moving_its_clients(stack, fo
 
 @pytest.mark.target("upgrade")
 def test_it_needs_all_members_upgraded_and_can_return_to_the_older_release(stack):
+    if "--martlet-standby-of" not in subprocess.check_output([older_release(), "--help"], text=True):
+        pytest.skip("the older release has no standby")
     source, theirs = stack.enter_context(serving(etcd="3.5"))
     cluster = stack.enter_context(Cluster(3, flags=(f"--martlet-standby-of={source.url}",), start=False))
 

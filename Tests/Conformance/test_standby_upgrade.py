@@ -114,7 +114,7 @@ def test_it_follows_an_upgrade_from_3_4_to_3_5():
     follow_upgrades({"3.5": tool("etcd-3.5")})
 
 
-@pytest.mark.target("upgrade")
+@pytest.mark.target("later-etcd")
 @needs("ETCD_3_6")
 def test_it_follows_upgrades_to_later_releases():
     later = {"3.6": os.environ["ETCD_3_6"], "3.7": os.environ.get("ETCD_3_7")}

@@ -1,0 +1,108 @@
+"""parts.py: what a release must pass, and at which size.
+
+Belongs here: the parts, each below those that it needs. Never here: what a suite does (Makefile).
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from .host import Requirement, amd64, binary, cgroup_v1, commit, device, program, root
+from .runner import Lane, Part
+
+# The last release, and the first one, from which the storage format and the directory layout have to migrate.
+PREVIOUS, FIRST = "8acff4b2", "4fc642a"
+FOLDER = Path(".build-release")
+CONDA = FOLDER / "conda"
+KUBE = f"KUBE_BIN=$PWD/{CONDA}/bin"
+SERVER = ("tools", "build")
+WITH_KUBE = (*SERVER, "kubernetes-tools")
+WITH_GO = (*WITH_KUBE, "go-tools")
+
+
+def shared(target: str, arguments: str = "", after: tuple[str, ...] = SERVER, *requires: Requirement) -> Part:
+    return Part(target, f"make {target} {arguments}".strip(), after, requires)
+
+
+def background(target: str, arguments: str = "", after: tuple[str, ...] = ("tools",), *requires: Requirement) -> Part:
+    return Part(target, f"make {target} {arguments}".strip(), after, requires, Lane.BACKGROUND)
+
+
+def alone(target: str, arguments: str = "", after: tuple[str, ...] = SERVER, *requires: Requirement) -> Part:
+    return Part(target, f"make {target} {arguments}".strip(), after, requires, Lane.ALONE)
+
+
+def older(name: str, release: str, target: str) -> Part:
+    command = f"Tools/release/older.sh {release} {FOLDER / release} {target}"
+    return Part(name, command, ("tools",), (commit(release),), Lane.BACKGROUND)
+
+
+PARTS = [
+    Part("tools", "make setup conformance-tools"),
+    Part("kubernetes-tools", f"[ -e {CONDA}/complete ] || micromamba create -q -y -p $PWD/{CONDA} -c conda-forge "
+         f"kubernetes-{{server,node,client}}=1.34 kubernetes-helm minio-server; touch {CONDA}/complete",
+         requires=(program("micromamba"),)),
+    Part("build", "make testbed"),
+    Part("go-tools", "make go-tools"),
+
+    older("previous-release", PREVIOUS, "image"),
+    older("first-release", FIRST, "build"),
+    background("sim-build"),
+    background("models-build"),
+    background("races-build"),
+    background("fuzz-build"),
+    background("arm64-build", "", ("tools",), amd64),
+    background("explore", "", ("models-build",)),
+    background("archive-model", "SEEDS=1..200", ("models-build",)),
+    background("standby-sim", "SEEDS=1..100", ("models-build",)),
+    background("lab", "FLAGS='--trials 50'"),
+    background("library", "", ("tools",), program("docc")),
+    background("rebuilds"),
+    background("arm64-unit", "", ("arm64-build",), amd64),
+    background("arm64-sim", "", ("arm64-build", "sim-build"), amd64),
+
+    shared("crash", "ROUNDS=50"),
+    shared("power-loss", "STATES=200", SERVER, root, device("/dev/fuse"), device("/dev/loop-control")),
+    shared("soak", "MARTLET_SOAK_SECONDS=60"),
+    shared("restarts", "MARTLET_RESTART_SEEDS=0:40"),
+    shared("statefulset", f"ROUNDS=10 {KUBE}", WITH_KUBE),
+    shared("helm", KUBE, WITH_KUBE),
+    shared("patroni"),
+    shared("recovery", f"MINIO={CONDA}/bin/minio {KUBE}", WITH_KUBE),
+    shared("forwarding", KUBE, WITH_KUBE),
+    shared("quota-kubernetes", KUBE, WITH_KUBE),
+    shared("browser"),
+    shared("v2"),
+    shared("testbed-seeds", "FLAGS='--seeds 5'"),
+    shared("try-packages", "SUITES=bookworm", SERVER, root),
+    shared("later-etcd", "", SERVER, binary("ETCD_3_6")),
+    shared("upgrade", f"OLD={FOLDER / PREVIOUS}/martlet", (*SERVER, "previous-release")),
+    Part("upgrade-first", f"make upgrade OLD={FOLDER / FIRST}/martlet", (*SERVER, "first-release")),
+    shared("kubernetes", f"OLD_IMAGE={FOLDER / PREVIOUS}/image.tar", (*SERVER, "previous-release"),
+           root, amd64, cgroup_v1, program("micromamba")),
+    shared("sim", "TIME=120", ("sim-build",)),
+    shared("sim-twice", "COUNT=100", ("sim-build",)),
+    shared("sim-ledger", f"LEDGER={FOLDER}/logs/ledger.txt", ("sim-build",)),
+    shared("harness", "TIME=10", ("sim-build",)),
+    shared("races", "", ("tools", "races-build")),
+    shared("fuzz", "SECONDS_PER_TARGET=10", ("fuzz-build",)),
+    shared("arm64-cluster", "", (*SERVER, "arm64-build"), amd64),
+    shared("arm64-conformance", "", ("tools", "arm64-build"), amd64),
+    shared("image-index", "", (*SERVER, "arm64-build"), amd64),
+
+    # The benchmarks run just long enough to show that they work.
+    shared("sim-figures", "", ("sim-build",)),
+    shared("bench", "BENCH='-p node -r 1 -s 0.02'", WITH_GO),
+    shared("bench-cluster", "BENCH='-r 1 -s 0.02 -k 0 -w put-seq'", WITH_GO),
+    shared("bench-kubernetes", "KUBE_BENCH='-w A,B -s 0.05'", WITH_GO, root),
+    shared("bench-archive", "BENCH='--parts undo --keys 2000'", WITH_GO),
+    shared("bench-standby", f"{KUBE} BENCH='--only lag --seconds 3' IMPACT='--size 20 --seconds 2 --only copy'",
+           WITH_KUBE, root),
+    shared("bench-forwarding", f"{KUBE} BENCH='--only move --seconds 5'", WITH_KUBE, root),
+    shared("bench-quota", "BENCH='--puts 64 --changes 20000'"),
+    shared("failover", "FAILOVER='-r 1 -s KILL'", WITH_GO),
+
+    alone("steady", "STEADY='-t 60'", WITH_GO),
+    alone("greedy", "FLAGS='--seconds 120' FLEET_SECONDS=60"),
+    alone("availability", f"{KUBE} FLAGS='--again full-disk hung-disk cut-link crash-loop'", WITH_GO),
+]
