@@ -207,12 +207,20 @@ let package = Package(
             linkerSettings: [.unsafeFlags(["-Xlinker", "-z", "-Xlinker", "now"])]),
         // The timeline and the syntax of scenarios, for the simulator and the testbed.
         .target(name: "SimulationShared", path: "Simulation/Shared", swiftSettings: strict),
+        // A file system in memory that fails and loses power, for the simulator and tests.
+        .target(
+            name: "SimulationDisk", dependencies: ["Storage"], path: "Simulation/Disk",
+            swiftSettings: strict),
         // The simulator is built with testing enabled, because it uses the server's internals: see the Makefile.
         .target(
             name: "Simulation",
-            dependencies: simulated + ["SimulationShared", "Lab"],
+            dependencies: simulated + [
+                "SimulationDisk", "SimulationShared", "Lab",
+            ],
             path: "Simulation",
-            exclude: ["Shared", "Run", "Main", "Example", "Scenarios", "Ledger.md"],
+            exclude: [
+                "Disk", "Shared", "Run", "Main", "Example", "Scenarios", "Ledger.md",
+            ],
             swiftSettings: strict),
         // Experiments on failover. It needs only the core and Formatting, so that a researcher builds it in seconds.
         .target(
@@ -259,13 +267,10 @@ func tests(of module: String, using others: [Target.Dependency] = []) -> Target 
 package.targets += [
     // Fakes and rigs that several test targets share.
     .target(
-        name: "TestSupport", dependencies: ["Storage"], path: "Tests/Support/Disk",
-        swiftSettings: strict),
-    .target(
         name: "EtcdTestSupport", dependencies: ["Bolt", "Etcd"],
         path: "Tests/Support/Etcd", swiftSettings: strict),
     .target(
-        name: "MemberTestSupport", dependencies: ["Services", "EtcdTestSupport", "TestSupport"],
+        name: "MemberTestSupport", dependencies: ["Services", "EtcdTestSupport", "SimulationDisk"],
         path: "Tests/Support/Member", swiftSettings: strict),
     .target(
         name: "RaftTestSupport", dependencies: ["Raft"], path: "Tests/Support/Raft",
@@ -292,7 +297,7 @@ package.targets += [
     tests(of: "Settings", using: ["Commands", "MemberTestSupport", "SettingsTestSupport"]),
     tests(of: "Simulation", using: ["martlet-sim"]),
     tests(of: "Standby", using: ["MemberTestSupport"]),
-    tests(of: "Storage", using: ["Machine", "TestSupport"]),
+    tests(of: "Storage", using: ["Machine", "SimulationDisk"]),
     tests(of: "Transport"),
     tests(of: "V2Store", using: ["MemberTestSupport"]),
     .testTarget(
@@ -347,7 +352,7 @@ if Context.environment["MARTLET_FUZZ"] != nil {
 if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
     let busy = [
         "Raft", "Storage", "Calls", "Etcd", "Bolt", "Member", "Services", "RaftTestSupport",
-        "Simulation", "TestSupport", "Formatting", "V2Store", "Backup",
+        "Simulation", "SimulationDisk", "Formatting", "V2Store", "Backup",
     ]
     for target in package.targets where busy.contains(target.name) {
         target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
@@ -376,7 +381,7 @@ if let modules = Context.environment["MARTLET_MODULES"] {
     package.targets.removeAll { !kept.contains($0.name) }
 
     // The disk of the tests copies whole log segments byte by byte unless it is optimized, and it rarely changes.
-    let disk = package.targets.first { $0.name == "TestSupport" }
+    let disk = package.targets.first { $0.name == "SimulationDisk" }
     disk?.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
 }
 

@@ -3,9 +3,9 @@
 
 import Calls
 import Raft
+import SimulationDisk
 import Storage
 import Synchronization
-import TestSupport
 
 @testable import Etcd
 @testable import Member
@@ -25,7 +25,7 @@ final class SimulatedSite {
     private(set) var routers: [RouterRig] = []
     private var partition: (member: Int, until: UInt64)?
 
-    init(clusterID: UInt64, stored: [FaultyDisk] = [], standbyOf source: String = "") throws {
+    init(clusterID: UInt64, stored: [SimulatedDisk] = [], standbyOf source: String = "") throws {
         world = try ClusterWorld(3, stored: stored, clusterID: clusterID, segmentBytes: 256 << 10) {
             [clock] in
             $0.standbySource = source
@@ -61,7 +61,7 @@ final class SimulatedSite {
     }
 
     /// Copies all disks, which restarts all members.
-    func backUp() throws -> [FaultyDisk] {
+    func backUp() throws -> [SimulatedDisk] {
         try (0..<3).map { member in
             let copy = world.disk(of: member).afterCrash(.everything)
             try kill(member)

@@ -3,8 +3,8 @@
 
 import Calls
 import Raft
+import SimulationDisk
 import Storage
-import TestSupport
 
 @testable import Etcd
 @testable import Member
@@ -93,7 +93,7 @@ extension StandbySimulation {
     }
 
     /// The restored source has the same cluster ID, and passes the standby's revision before it can be reached.
-    private func restoreSource(from backup: [FaultyDisk], compacts: Bool) throws {
+    private func restoreSource(from backup: [SimulatedDisk], compacts: Bool) throws {
         (isTrusted, source) = (false, try SimulatedSite(clusterID: Self.sourceID, stored: backup))
         passStandby(by: Int64(1 + random(3)))
         if compacts { compactSource() }

@@ -4,8 +4,8 @@
 // The log is kept beside the disk: that it survives is the business of WAL/'s tests.
 
 import Glibc
+import SimulationDisk
 import Testing
-import TestSupport
 
 @testable import Storage
 
@@ -55,7 +55,7 @@ import TestSupport
         #expect(crashPoint > 6)
     }
 
-    private func expectHealthy(_ store: PageStore, _ disk: FaultyDisk) throws {
+    private func expectHealthy(_ store: PageStore, _ disk: SimulatedDisk) throws {
         let reader = try store.openReader()
         #expect(try reader.connection.integer("SELECT count(*) FROM t") == 13)
         let sum = try reader.connection.integer("SELECT sum(length(b)) FROM t")

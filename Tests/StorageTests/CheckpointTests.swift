@@ -2,9 +2,9 @@
 // Belongs here: one process's life. Never here: crashes (CheckpointCrashTests.swift).
 
 import Glibc
+import SimulationDisk
 import Synchronization
 import Testing
-import TestSupport
 
 @testable import Storage
 
@@ -478,10 +478,10 @@ import TestSupport
     }
 }
 
-extension FaultyDisk {
+extension SimulatedDisk {
     /// A second disk with the same bytes.
-    func afterCrashCopy() -> FaultyDisk {
-        let copy = FaultyDisk()
+    func afterCrashCopy() -> SimulatedDisk {
+        let copy = SimulatedDisk()
         for name in ["db", "db.pages", "db.meta"] {
             copy.plant("data/\(name)", contents("data/\(name)"))
         }

@@ -1,5 +1,5 @@
 // DiskPosixTests.swift: the real file system keeps the promises of the seam.
-// Belongs here: PosixDisk, in a directory that is removed afterwards. Elsewhere: FaultyDisk.
+// Belongs here: PosixDisk, in a directory that is removed afterwards. Elsewhere: SimulatedDisk.
 
 import Glibc
 import Machine

@@ -2,7 +2,7 @@
 // Belongs here: FormatTable, FormatConverter, and the format in files. Never here: who may change it (MemberTests).
 // Source: Documentation/internals/Formats.md.
 
-import TestSupport
+import SimulationDisk
 import Testing
 
 @testable import Storage
@@ -88,7 +88,7 @@ import Testing
 
     @Test("db.meta has the format in its version field, and a lower one in both slots")
     func metaFile() throws {
-        let file = try FaultyDisk().open("db.meta", create: true)
+        let file = try SimulatedDisk().open("db.meta", create: true)
         func versions() throws -> [UInt8] {
             try ([8, 4104] as [UInt64]).map { offset in
                 var byte: [UInt8] = [0]

@@ -2,7 +2,7 @@
 // Belongs here: splitting, ordering the freelist, releasing buffers. Never here: publishing parts (MemberTests).
 // Source: Docs.docc/Pages.md, "Entry" and "Free pages".
 
-import TestSupport
+import SimulationDisk
 import Testing
 
 @testable import Storage

@@ -2,8 +2,8 @@
 // Belongs here: one rule a test. Never here: random histories (MVCCHistoryTests).
 // Source: Rules.md G1, G2, P1, S1, S2, C2, C3, W8, L10, M2, K1.
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite struct MVCCTests {

@@ -3,10 +3,10 @@
 // Belongs here: what only threads can show. Never here: timing.
 
 import Glibc
+import SimulationDisk
 import Storage
 import Synchronization
 import Testing
-import TestSupport
 
 @Suite struct PageConcurrencyTests {
     private static let accounts = 400
@@ -84,7 +84,7 @@ import TestSupport
         let seen = Observations()
         let receiver: @Sendable () -> Void = {
             do {
-                let disk = FaultyDisk()
+                let disk = SimulatedDisk()
                 try disk.createDirectory("data")
                 let staging = try SnapshotStaging.open(
                     disk: disk, directory: "data", base: .empty)

@@ -2,8 +2,8 @@
 // Belongs here: decoding never traps, and refuses what is not whole. Never here: what correct
 // entries do.
 
+import SimulationDisk
 import Testing
-import TestSupport
 
 @testable import Storage
 

@@ -1,7 +1,7 @@
 // PageRepairTests.swift: single pages of the file come back from another member, also from one that is behind.
 // Belongs here: request, copies, repair. Elsewhere: finding damage (ScrubTests), whole snapshots (SnapshotTests).
 
-import TestSupport
+import SimulationDisk
 import Testing
 
 @testable import Storage

@@ -2,8 +2,8 @@
 // Belongs here: what the page store promises its owner. Never here: SQLite's traps
 // (VFSTrapTests.swift).
 
+import SimulationDisk
 import Testing
-import TestSupport
 
 @testable import Storage
 
@@ -49,7 +49,7 @@ import TestSupport
 
     @Test("copied on write, on a full disk: a store opens without a write")
     func opensWithoutSpace() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         disk.copyOnWrite()
         let rig = try PageRig(disk: disk)
         try rig.commit("CREATE TABLE t(a)", "INSERT INTO t VALUES(7)")

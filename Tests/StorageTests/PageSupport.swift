@@ -2,12 +2,12 @@
 // sealed.
 // Belongs here: what several page tests repeat. Never here: expectations.
 
+import SimulationDisk
 import Storage
-import TestSupport
 
 /// One node: batches get the indexes 1, 2, 3 and so on in term 1.
 final class PageRig {
-    let disk: FaultyDisk
+    let disk: SimulatedDisk
     let store: PageStore
     private(set) var writer: Connection
     /// What a log would hold: entries by index from 1; nil for entries without pages.
@@ -15,7 +15,7 @@ final class PageRig {
     var intent: [UInt8]?
 
     init(
-        disk: FaultyDisk = FaultyDisk(),
+        disk: SimulatedDisk = SimulatedDisk(),
         options: PageStoreOptions = PageStoreOptions(cacheBytes: 1 << 20)
     ) throws(StorageError) {
         self.disk = disk
@@ -80,7 +80,7 @@ final class PageRig {
 
     /// Opens what is on a disk and redoes the log, as a start does.
     static func recover(
-        _ disk: FaultyDisk, log: [[UInt8]?], intent: [UInt8]?,
+        _ disk: SimulatedDisk, log: [[UInt8]?], intent: [UInt8]?,
         options: PageStoreOptions = PageStoreOptions(cacheBytes: 1 << 20)
     ) throws(StorageError) -> PageStore {
         let store = try PageStore.open(

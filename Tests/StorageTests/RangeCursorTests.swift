@@ -1,8 +1,8 @@
 // RangeCursorTests.swift: what a pass over keys has to read, and where it pauses.
 // Belongs here: what it costs. Never here: what it finds (MVCCHistoryTests).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite struct RangeCursorTests {

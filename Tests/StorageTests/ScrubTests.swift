@@ -1,8 +1,8 @@
 // ScrubTests.swift: pages of the file that went bad are found, named, and mended with a good copy.
 // Belongs here: scrub, image, repair. Elsewhere: many bad pages (SnapshotTests, "corrupt").
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite struct ScrubTests {

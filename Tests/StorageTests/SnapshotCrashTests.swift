@@ -2,8 +2,8 @@
 // snapshot.
 // Belongs here: crash points and what survives them. Never here: bad bytes (SnapshotStagingTests).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite struct SnapshotCrashTests {

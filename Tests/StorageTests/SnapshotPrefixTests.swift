@@ -1,8 +1,8 @@
 // SnapshotPrefixTests.swift: a new member writes the pages of its snapshot once.
 // Belongs here: renaming the staged prefix into place. Elsewhere: crashes (SnapshotCrashTests).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite struct SnapshotPrefixTests {
@@ -15,7 +15,7 @@ import Testing
         member = try SnapshotMember()
     }
 
-    private func databaseWrites(of disk: FaultyDisk) -> Int {
+    private func databaseWrites(of disk: SimulatedDisk) -> Int {
         disk.operations.count { $0.kind == .write && $0.path == "data/db" }
     }
 

@@ -1,8 +1,8 @@
 // SnapshotStagingTests.swift: what a receiver of a snapshot refuses, and what it keeps then.
 // Belongs here: bad pieces, bad ends, bad disks. Elsewhere: crashes (SnapshotCrashTests).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite struct SnapshotStagingTests {

@@ -1,14 +1,14 @@
 // SnapshotSupport.swift: a member that follows another one's log, and gets a snapshot when it lags.
 // Belongs here: what several snapshot tests repeat. Never here: expectations.
 
+import SimulationDisk
 import Storage
-import TestSupport
 
 /// A member with a log and a page store of its own on one disk; everything in the log is committed.
 final class SnapshotMember {
     static let logOptions = LogOptions(salt: 0x5a17, segmentBytes: 128 << 10)
 
-    let disk: FaultyDisk
+    let disk: SimulatedDisk
     let installation: SnapshotInstallation
     let log: LogStore
     let pages: PageStore
@@ -16,7 +16,7 @@ final class SnapshotMember {
     private(set) var hasTornCheckpoint = false
 
     /// Starts as a server does: log, snapshot, pages, redo.
-    init(disk: FaultyDisk = FaultyDisk()) throws(StorageError) {
+    init(disk: SimulatedDisk = SimulatedDisk()) throws(StorageError) {
         self.disk = disk
         do {
             try disk.createDirectory("data")
@@ -121,15 +121,15 @@ extension PageRig {
     }
 }
 
-extension FaultyDisk {
+extension SimulatedDisk {
     /// The size of all files of the staged snapshot.
     func stagedBytes() throws(DiskError) -> Int {
         try list("data/incoming").reduce(0) { $0 + contents("data/incoming/\($1)").count }
     }
 
     /// A second disk with the same folders and bytes, all of it durable.
-    func memberCopy() throws(DiskError) -> FaultyDisk {
-        let copy = FaultyDisk()
+    func memberCopy() throws(DiskError) -> SimulatedDisk {
+        let copy = SimulatedDisk()
         for folder in ["data", "data/log", "data/incoming"] {
             try copy.createDirectory(folder)
             try copy.syncDirectory(folder == "data" ? "." : "data")

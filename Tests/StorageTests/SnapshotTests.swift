@@ -2,8 +2,8 @@
 // Belongs here: what is sent, resuming, installing. Elsewhere: bad bytes (SnapshotStagingTests),
 // crashes (SnapshotCrashTests).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite struct SnapshotTests {

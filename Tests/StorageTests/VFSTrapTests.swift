@@ -3,9 +3,9 @@
 // own promises.
 
 import CSQLite
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @Suite struct VFSTrapTests {
     private func rigWithRows(_ rows: Int) throws -> PageRig {

@@ -1,8 +1,8 @@
 // WALCorruptionTests.swift: bad bytes: what is cut as torn, and what must be refused.
 // Belongs here: files changed behind the log's back. Elsewhere: crashes (WALCrashTests).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite("log: torn or corrupt")
@@ -14,8 +14,8 @@ struct WALCorruptionTests {
 
     /// Three segments: the first two full, the third with its head and four frames of one entry
     /// each.
-    static func threeSegments() throws -> (disk: FaultyDisk, found: WALFound) {
-        let run = WALRun(disk: FaultyDisk())
+    static func threeSegments() throws -> (disk: SimulatedDisk, found: WALFound) {
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([
             .vote(term: 1, vote: 2), .append(count: 4, bytes: 1400, term: 1), .flush,
             .append(count: 4, bytes: 1400, term: 1), .intent(bytes: 700), .flush,
@@ -32,13 +32,13 @@ struct WALCorruptionTests {
     }
 
     /// Where the last frame begins and ends; it has 28 + 8 + 28 + 700 + 32 bytes, so two sectors.
-    static func lastFrame(_ disk: FaultyDisk) -> Range<Int> {
+    static func lastFrame(_ disk: SimulatedDisk) -> Range<Int> {
         let bytes = disk.contents(third)
         let end = (bytes.lastIndex { $0 != 0 } ?? 0) / sector * sector + sector
         return end - 2 * sector..<end
     }
 
-    static func reopened(_ disk: FaultyDisk) -> Result<WALFound, StorageError> {
+    static func reopened(_ disk: SimulatedDisk) -> Result<WALFound, StorageError> {
         Result { () throws(StorageError) in try WALFound(disk) }
     }
 
@@ -91,7 +91,7 @@ struct WALCorruptionTests {
 
     @Test("a bad segment is needed all the same if the one after it has lost its head")
     func headIsNeeded() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.vote(term: 1, vote: 2), .append(count: 3, bytes: 1900, term: 1), .flush])
         try run.run([.append(count: 1, bytes: 1900, term: 1), .flush])
         let disk = run.disk
@@ -142,7 +142,7 @@ struct WALCorruptionTests {
     func missingNewestSegments() throws {
         var options = WALRun.options
         options.recordsLastSegment = true
-        func fill(_ disk: FaultyDisk) throws(StorageError) {
+        func fill(_ disk: SimulatedDisk) throws(StorageError) {
             let store = try LogStore.open(disk: disk, directory: "wal", options: options).store
             for index in UInt64(1)...9 {
                 _ = try store.append([WALRun.entry(index, term: 1, bytes: 1900)])
@@ -150,10 +150,10 @@ struct WALCorruptionTests {
                 try store.housekeep()
             }
         }
-        let whole = FaultyDisk()
+        let whole = SimulatedDisk()
         try fill(whole)
         for count in 0..<whole.operations.count {
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             disk.crash(afterOperation: count)
             _ = Result { () throws(StorageError) in try fill(disk) }
             for survival in [Survival.nothing, .everything, .evens, .odds] {
@@ -239,7 +239,7 @@ struct WALCorruptionTests {
 
     @Test("after a sealed end even the last entry is guarded, and a lost seal costs nothing")
     func sealed() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.vote(term: 3, vote: 2), .append(count: 3, bytes: 400, term: 3)])
         try #require(run.store).seal()
         let whole = try WALFound(run.disk)
@@ -257,7 +257,7 @@ struct WALCorruptionTests {
 
     @Test("a larger intent than the new segments take is named, not tried")
     func intentTooLarge() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let large = LogOptions(salt: 1, segmentBytes: 64 << 10)
         let store = try LogStore.open(disk: disk, directory: "wal", options: large).store
         _ = try store.append(checkpointIntent: Array(repeating: 1, count: 10_000))
@@ -284,7 +284,7 @@ struct WALCorruptionTests {
     @Test("a segment of another log is refused")
     func foreignSegment() throws {
         let (disk, _) = try Self.threeSegments()
-        let other = FaultyDisk()
+        let other = SimulatedDisk()
         let store = try LogStore.open(
             disk: other, directory: "wal", options: LogOptions(salt: 77, segmentBytes: 8 << 10)
         ).store
@@ -367,7 +367,7 @@ struct WALCorruptionTests {
     func frameInsideAnEntry() throws {
         // Given a frame at sector 3, and an entry after it which holds that frame's bytes at a
         // sector's start.
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 1, bytes: 100, term: 1), .flush])
         let frame = Array(run.disk.contents(Self.first)[2 * 512..<3 * 512])
         let store = try #require(run.store)

@@ -1,8 +1,8 @@
 // WALCrashTests.swift: the power goes after every single operation, and every tear follows.
 // Belongs here: crashes. Elsewhere: bad bytes (WALCorruptionTests), failures (WALFaultTests).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite("log: crashes")
@@ -12,7 +12,7 @@ struct WALCrashTests {
 
     /// Runs the script until the power goes.
     static func run(crashAfter count: Int) -> WALRun {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         run.disk.crash(afterOperation: count)
         do throws(StorageError) {
             try run.run(WALScripts.everything)
@@ -23,7 +23,7 @@ struct WALCrashTests {
     }
 
     static func operationCount() throws -> Int {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run(WALScripts.everything)
         return run.disk.operations.count
     }
@@ -94,7 +94,7 @@ struct WALCrashTests {
     @Test("crash: a vote outlives two losses of power, each while the same segment was begun")
     func segmentBegunTwice() throws {
         for seed in 0..<UInt64(100) {
-            let run = WALRun(disk: FaultyDisk())
+            let run = WALRun(disk: SimulatedDisk())
             try run.run([
                 .vote(term: 1, vote: 1), .append(count: 3, bytes: 1900, term: 1), .flush,
                 .housekeep,
@@ -126,7 +126,7 @@ struct WALCrashTests {
     func headIsRenewed() throws {
         let voted = LogHardState(term: 4, vote: 3, commit: 0)
         for seed in 0..<UInt64(40) {
-            let run = WALRun(disk: FaultyDisk())
+            let run = WALRun(disk: SimulatedDisk())
             try run.run([
                 .vote(term: voted.term, vote: voted.vote),
                 .append(count: 3, bytes: 1900, term: 4), .intent(bytes: 30), .flush, .housekeep,
@@ -154,7 +154,7 @@ struct WALCrashTests {
     )
     func cutStaysCut() throws {
         // Given a frame of three entries of which all sectors but the first survive.
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 1, bytes: 10, term: 1), .flush])
         let operations = run.disk.operations.count
         run.disk.crash(afterOperation: operations + 1)

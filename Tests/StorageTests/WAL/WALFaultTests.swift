@@ -2,8 +2,8 @@
 // Belongs here: latching, refusing, trying again. Elsewhere: crashes (WALCrashTests).
 
 import Glibc
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite("log: failing disk")
@@ -11,7 +11,7 @@ struct WALFaultTests {
     @Test("an error at any operation shuts the log for good, and nothing acknowledged is lost")
     func everyOperationFails() throws {
         for number in 1...(try WALCrashTests.operationCount()) {
-            let run = WALRun(disk: FaultyDisk())
+            let run = WALRun(disk: SimulatedDisk())
             run.disk.inject(.ioError, atOperation: number)
             var failure: StorageError?
             do throws(StorageError) {
@@ -37,7 +37,7 @@ struct WALFaultTests {
 
     @Test("after a failed sync nothing is synced again")
     func failedSyncIsFinal() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 1, bytes: 10, term: 1), .flush])
         run.disk.inject(.ioError, onNext: .sync)
         #expect(throws: StorageError.self) {
@@ -51,7 +51,7 @@ struct WALFaultTests {
 
     @Test("a sync that fails for want of space is as final as any other")
     func fullOnSync() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 1, bytes: 10, term: 1), .flush])
         run.disk.inject(.full(written: 0), onNext: .sync)
         do throws(StorageError) {
@@ -69,7 +69,7 @@ struct WALFaultTests {
     func failedSyncThenRestart() throws {
         // Given a failed sync, after which the system holds the frame as clean: readable, not
         // durable.
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 1, bytes: 10, term: 1), .flush])
         run.disk.inject(.ioError, onNext: .sync)
         #expect(throws: StorageError.self) {
@@ -89,7 +89,7 @@ struct WALFaultTests {
     func restartWithoutCrash() throws {
         for number in 1...(try WALCrashTests.operationCount()) {
             // Given a process that ended at an operation; what it wrote is in memory, not durable.
-            let run = WALRun(disk: FaultyDisk())
+            let run = WALRun(disk: SimulatedDisk())
             run.disk.inject(.ioError, atOperation: number)
             #expect(throws: StorageError.self) { try run.run(WALScripts.everything) }
             // When the next process builds on what it finds there.
@@ -111,13 +111,13 @@ struct WALFaultTests {
         "a disk full at any operation delays, and once there is space all goes on as if nothing was"
     )
     func fullAtEveryOperation() throws {
-        let clean = WALRun(disk: FaultyDisk())
+        let clean = WALRun(disk: SimulatedDisk())
         try clean.run(WALScripts.everything)
         let kinds: [OperationKind] = [.write, .create, .rename, .truncate]
         for (position, operation) in clean.disk.operations.enumerated()
         where position > 2 && kinds.contains(operation.kind) {
             for written in [0, 700] {
-                let run = WALRun(disk: FaultyDisk())
+                let run = WALRun(disk: SimulatedDisk())
                 run.retriesWhenFull = true
                 run.disk.inject(.full(written: written), atOperation: position + 1)
                 try run.run(WALScripts.everything)
@@ -136,13 +136,13 @@ struct WALFaultTests {
 
     @Test("a segment that finds no file descriptor free is prepared or given back later")
     func outOfDescriptors() throws {
-        let clean = WALRun(disk: FaultyDisk())
+        let clean = WALRun(disk: SimulatedDisk())
         try clean.run(WALScripts.everything)
         // What opens a file or a directory.
         let kinds: [OperationKind] = [.create, .syncDirectory]
         for (position, operation) in clean.disk.operations.enumerated()
         where position > 2 && kinds.contains(operation.kind) {
-            let run = WALRun(disk: FaultyDisk())
+            let run = WALRun(disk: SimulatedDisk())
             run.retriesWhenFull = true
             run.disk.inject(.failed(code: EMFILE), atOperation: position + 1)
             try run.run(WALScripts.everything)
@@ -157,7 +157,7 @@ struct WALFaultTests {
 
     @Test("a segment that could not be given back for want of a descriptor: a retry is asked for")
     func retryAfterDescriptors() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 3, bytes: 2000, term: 1), .flush, .housekeep])
         try run.run([.append(count: 3, bytes: 2000, term: 1), .flush, .housekeep])
         let store = try #require(run.store)
@@ -174,7 +174,7 @@ struct WALFaultTests {
     )
     func fullDisk() throws {
         // Given space for two segments only.
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         run.disk.setCapacity(2 * 8192 + 1000)
         try run.run([.append(count: 1, bytes: 100, term: 1), .flush, .housekeep])
         let store = try #require(run.store)
@@ -218,7 +218,7 @@ struct WALFaultTests {
     // Whoever has to write down a vote cannot go on without: if it is refused, the process ends.
     @Test("on a full disk votes and truncations are taken though they may not fit, and wait")
     func controlWaits() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         run.disk.setCapacity(8192 + 100)
         try run.run([.append(count: 3, bytes: 2000, term: 1), .flush])
         let store = try #require(run.store)
@@ -242,7 +242,7 @@ struct WALFaultTests {
     // Without this, the last of a disk becomes a segment, and the database can't grow.
     @Test("a segment prepared ahead leaves others their space, one that is needed at once does not")
     func freeBytesKept() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         var options = WALRun.options
         options.freeBytesKept = 4000
         let (store, _) = try LogStore.open(disk: disk, directory: "wal", options: options)
@@ -264,7 +264,7 @@ struct WALFaultTests {
 
     @Test("work taken before the disk was known to be full waits, and is saved once there is space")
     func acceptedThenFull() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         run.disk.setCapacity(8192 + 100)
         try run.run([.append(count: 2, bytes: 2000, term: 1), .flush])
         // The second segment is not prepared, yet nobody knows that it cannot be.
@@ -283,7 +283,7 @@ struct WALFaultTests {
     @Test(
         "a write refused inside a prepared segment: no room is promised, and what was begun waits")
     func refusedInPreparedSegment() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 1, bytes: 100, term: 1), .flush])
         let store = try #require(run.store)
         #expect(store.space.preparedBytes > 0)
@@ -302,7 +302,7 @@ struct WALFaultTests {
         "copied on write, on a full disk: a prepared segment makes room for what is written, until there is space"
     )
     func segmentGivenUp() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         disk.copyOnWrite()
         var options = WALRun.options
         (options.segmentBytes, options.freeBytesKept) = (64 << 10, 1000)
@@ -325,7 +325,7 @@ struct WALFaultTests {
     @Test("copied on write, on a full disk: the log opens without a write, with what the disk has")
     func openedWithoutSpace() throws {
         for isTorn in [false, true] {
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             disk.copyOnWrite()
             let (store, _) = try LogStore.open(
                 disk: disk, directory: "wal", options: WALRun.options)
@@ -359,7 +359,7 @@ struct WALFaultTests {
     // The system takes what a failed sync left for clean: only the disk can tell.
     @Test("copied on write, on a full disk: what the disk never got does not count as written")
     func neverWritten() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         disk.copyOnWrite()
         let (store, _) = try LogStore.open(disk: disk, directory: "wal", options: WALRun.options)
         _ = try store.append([WALRun.entry(1, term: 1, bytes: 100)])
@@ -379,7 +379,7 @@ struct WALFaultTests {
 
     @Test("a queue at its bound refuses work, and takes work again once it is written")
     func queueBound() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let options = LogOptions(salt: 1, segmentBytes: 64 << 10, queueBytesMax: 4096)
         let (store, _) = try LogStore.open(disk: disk, directory: "wal", options: options)
         var count: UInt64 = 0
@@ -403,7 +403,7 @@ struct WALFaultTests {
 
     @Test("an error while reading back is told, and does not shut the log")
     func readError() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 2, bytes: 10, term: 1), .flush])
         let store = try #require(run.store)
         // Once with what lies behind the entry, once without.
@@ -423,7 +423,7 @@ struct WALFaultTests {
     // Without this, one bad sector in 64 MiB that nobody needs keeps the member from starting, for good.
     @Test("a block behind the last frame that can't be read is written anew, and the log goes on")
     func unreadableBehindTheEnd() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.vote(term: 1, vote: 2), .append(count: 2, bytes: 1000, term: 1), .flush])
         let whole = try WALFound(run.disk)
         run.disk.spoil(WALCorruptionTests.first, 4096..<8192)
@@ -450,7 +450,7 @@ struct WALFaultTests {
             [1400, 500],
         ])
     func unreadableAtTheEnd(sizes: [Int]) throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         for bytes in sizes { try run.run([.append(count: 2, bytes: bytes, term: 1), .flush]) }
         let first = WALCorruptionTests.first
         run.disk.spoil(first, 4096..<8192)
@@ -461,7 +461,7 @@ struct WALFaultTests {
 
     @Test("a prepared segment that can't be read everywhere is replaced")
     func unreadableSpare() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 2, bytes: 1000, term: 1), .flush, .housekeep])
         run.disk.spoil(WALCorruptionTests.second, 4096..<8192)
         let again = WALRun(disk: run.disk)

@@ -2,15 +2,15 @@
 // Belongs here: order, tickets, reading back, roll-over, release. Elsewhere: crashes, faults, bad
 // bytes.
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite("log: use")
 struct WALLogTests {
     @Test("a new log is empty, and stays so when opened again")
     func empty() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         for _ in 0..<2 {
             let found = try WALFound(disk)
             #expect(found.recovered.firstIndex == 1)
@@ -22,7 +22,7 @@ struct WALLogTests {
 
     @Test("everything a script wrote is there when the log is opened again")
     func roundTrip() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run(WALScripts.everything)
         let found = try WALFound(run.disk)
         let last = run.states.count - 1
@@ -33,7 +33,7 @@ struct WALLogTests {
 
     @Test("a vote alone survives")
     func voteAlone() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.vote(term: 4, vote: 11), .flush])
         let found = try WALFound(run.disk.afterCrash(.nothing))
         #expect(found.recovered.hardState == LogHardState(term: 4, vote: 11, commit: 0))
@@ -42,7 +42,7 @@ struct WALLogTests {
 
     @Test("nothing is readable before it is saved, and one flush saves all that was queued")
     func ticketsInGroups() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.open()
         let store = try #require(run.store)
         let first = try store.append([WALRun.entry(1, term: 1, bytes: 5)])
@@ -65,7 +65,7 @@ struct WALLogTests {
 
     @Test("reading back stops at the size asked for, and gives one entry at least")
     func readingInParts() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 10, bytes: 300, term: 1), .flush])
         let store = try #require(run.store)
         #expect(try store.entries(from: 1, through: 10, maxBytes: 1)?.map(\.index) == [1])
@@ -77,7 +77,7 @@ struct WALLogTests {
 
     @Test("entries as large as allowed span segments, each whole in one")
     func largeEntries() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let run = WALRun(disk: disk)
         try run.open()
         let store = try #require(run.store)
@@ -94,7 +94,7 @@ struct WALLogTests {
 
     @Test("a call larger than a segment is split between records, in order")
     func callLargerThanSegment() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let run = WALRun(disk: disk)
         try run.run([.append(count: 30, bytes: 1000, term: 1, commit: 30), .flush])
         #expect(run.acknowledged == 1)
@@ -104,7 +104,7 @@ struct WALLogTests {
 
     @Test("what a queued truncation voids cannot be read, even while it is not saved")
     func queuedTruncationHides() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 5, bytes: 10, term: 1), .flush])
         try run.run([.truncate(after: 2), .append(count: 1, bytes: 10, term: 2)])
         let store = try #require(run.store)
@@ -118,7 +118,7 @@ struct WALLogTests {
 
     @Test("terms are known for every durable entry and for the place before the first")
     func terms() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run(WALScripts.everything)
         let store = try #require(run.store)
         let state = run.states[run.states.count - 1]
@@ -132,7 +132,7 @@ struct WALLogTests {
 
     @Test("release: only whole segments go; hard state and intent outlive them")
     func release() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([
             .vote(term: 1, vote: 3), .intent(bytes: 40), .flush,
             .append(count: 4, bytes: 1500, term: 1, commit: 4), .flush,
@@ -155,7 +155,7 @@ struct WALLogTests {
 
     @Test("release: a segment is written again under a new number, and its old records stay dead")
     func recycle() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([
             .append(count: 4, bytes: 1500, term: 1), .flush,
             .append(count: 4, bytes: 1500, term: 1), .flush, .housekeep,
@@ -177,7 +177,7 @@ struct WALLogTests {
 
     @Test("a prepared segment has its space before it is used, crash or not")
     func preparedSpace() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 1, bytes: 10, term: 1), .flush, .housekeep])
         let disk = run.disk.afterCrash(.nothing)
         #expect(disk.contents("wal/0000000000000002.wal").count == WALRun.options.segmentBytes)
@@ -194,7 +194,7 @@ struct WALLogTests {
 
     @Test("release: the number of files does not grow while old entries are released")
     func boundedFiles() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.open()
         let store = try #require(run.store)
         for round in UInt64(0)..<60 {
@@ -207,7 +207,7 @@ struct WALLogTests {
 
     @Test("reset: the log goes on after the snapshot, and older segments can be released")
     func reset() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([
             .append(count: 12, bytes: 1500, term: 1), .flush, .reset(to: 500, term: 3), .flush,
             .append(count: 2, bytes: 10, term: 4), .flush, .release(through: 501), .housekeep,
@@ -222,7 +222,7 @@ struct WALLogTests {
 
     @Test("the log keeps the salt it was made with")
     func saltIsKept() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 2, bytes: 10, term: 1), .flush])
         let other = LogOptions(salt: 99, segmentBytes: WALRun.options.segmentBytes)
         #expect(try WALFound(run.disk, options: other).recovered.lastIndex == 2)
@@ -230,7 +230,7 @@ struct WALLogTests {
 
     @Test("the segment size may change between runs")
     func segmentSizeChanges() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([.append(count: 9, bytes: 1500, term: 1), .flush, .housekeep])
         let larger = LogOptions(salt: 1, segmentBytes: 16 << 10)
         let (store, recovered) = try LogStore.open(

@@ -2,15 +2,15 @@
 // lag.
 // Belongs here: alignment with its crash points, retention. Elsewhere: the pages (SnapshotTests).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite("log: snapshots and retention")
 struct WALSnapshotTests {
     /// A log of entries 1 to 9 in terms 2 and 3, with a vote, committed through 5.
     private func prepared() throws -> WALRun {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([
             .append(count: 4, bytes: 300, term: 2), .vote(term: 3, vote: 8),
             .append(count: 5, bytes: 300, term: 3, commit: 5), .intent(bytes: 50), .flush,
@@ -18,7 +18,7 @@ struct WALSnapshotTests {
         return run
     }
 
-    private func open(_ disk: FaultyDisk) throws -> LogStore {
+    private func open(_ disk: SimulatedDisk) throws -> LogStore {
         try LogStore.open(
             disk: disk, directory: WALRun.directory, options: WALRun.options
         ).store
@@ -119,7 +119,7 @@ struct WALSnapshotTests {
 
     @Test("retention: at least so many bytes stay readable, and at most a segment more")
     func retention() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         for _ in 0..<80 {
             try run.run([.append(count: 1, bytes: 900, term: 1), .flush, .housekeep])
         }
@@ -155,7 +155,7 @@ struct WALSnapshotTests {
 
     @Test("retention: entries written again after a truncation, or after a reset, are counted once")
     func retentionAfterVoiding() throws {
-        let run = WALRun(disk: FaultyDisk())
+        let run = WALRun(disk: SimulatedDisk())
         try run.run([
             .append(count: 3, bytes: 900, term: 1), .flush, .truncate(after: 1),
             .append(count: 3, bytes: 900, term: 2), .flush,

@@ -3,8 +3,8 @@
 // What all crash tests ask: what is found is the state after some call, not before the last one
 // acknowledged and not after the last one handed over.
 
+import SimulationDisk
 import Storage
-import TestSupport
 
 /// What a log should hold, kept in the most obvious way.
 struct WALModel: Equatable {
@@ -41,7 +41,7 @@ enum WALStep {
 
 /// Runs scripts against a log and keeps what it should hold after every call.
 final class WALRun {
-    let disk: FaultyDisk
+    let disk: SimulatedDisk
     private(set) var store: LogStore?
     private(set) var recovered: RecoveredLog?
     /// The model after no call, after the first that was handed over, and so on.
@@ -56,7 +56,7 @@ final class WALRun {
     static let directory = "wal"
     static let options = LogOptions(salt: 0x1234_5678_9abc_def0, segmentBytes: 8 << 10)
 
-    init(disk: FaultyDisk) {
+    init(disk: SimulatedDisk) {
         self.disk = disk
     }
 
@@ -177,7 +177,7 @@ struct WALFound: Equatable {
     var entries: [LogEntry]
 
     /// Opens the log and reads everything.
-    init(_ disk: FaultyDisk, options: LogOptions = WALRun.options) throws(StorageError) {
+    init(_ disk: SimulatedDisk, options: LogOptions = WALRun.options) throws(StorageError) {
         let (store, recovered) = try LogStore.open(
             disk: disk, directory: WALRun.directory, options: options)
         self.recovered = recovered

@@ -3,8 +3,8 @@
 
 import Glibc
 import Machine
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 /// Collects reports, and lets a test wait for one; nothing here looks at a clock.
@@ -37,7 +37,7 @@ final class WALReports: @unchecked Sendable {
 struct WALWriterTests {
     @Test("every ticket is reported in order, in fewer groups than calls when they come fast")
     func savesInOrder() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let (store, _) = try LogStore.open(disk: disk, directory: "wal", options: WALRun.options)
         let reports = WALReports()
         let writer = LogWriter(store: store) { reports.add($0) }
@@ -55,7 +55,7 @@ struct WALWriterTests {
 
     @Test("stopping saves what is queued first")
     func stopDrains() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let (store, _) = try LogStore.open(disk: disk, directory: "wal", options: WALRun.options)
         let reports = WALReports()
         let writer = LogWriter(store: store) { reports.add($0) }
@@ -71,7 +71,7 @@ struct WALWriterTests {
 
     @Test("a failed sync is reported once, last, and no later ticket is")
     func failureIsReported() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let (store, _) = try LogStore.open(disk: disk, directory: "wal", options: WALRun.options)
         _ = try store.append([WALRun.entry(1, term: 1, bytes: 50)])
         _ = try store.flush()
@@ -84,7 +84,7 @@ struct WALWriterTests {
         writer.stop()
         #expect(reports.wait { _ in true } == seen)
         let path = "wal/0000000000000001.wal"
-        let failure = DiskError.failed(path: path, operation: "sync", code: EIO)
+        let failure = DiskError.failed(path: path, operation: "fdatasync", code: EIO)
         #expect(seen == [.failed(.disk(failure))])
         #expect(throws: StorageError.self) { try store.append([], hardState: LogHardState()) }
         #expect(store.savedThrough == LogTicket(1))
@@ -92,7 +92,7 @@ struct WALWriterTests {
 
     @Test("a full disk is reported, and after a retry with space the work is saved")
     func fullThenSpace() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         disk.setCapacity(8192 + 100)
         let (store, _) = try LogStore.open(disk: disk, directory: "wal", options: WALRun.options)
         _ = try store.append([WALRun.entry(1, term: 1, bytes: 2000)])
@@ -113,7 +113,7 @@ struct WALWriterTests {
 
     @Test("segments are prepared and given back beside the writing")
     func housekeepingRuns() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let (store, _) = try LogStore.open(disk: disk, directory: "wal", options: WALRun.options)
         let reports = WALReports()
         let writer = LogWriter(store: store) { reports.add($0) }

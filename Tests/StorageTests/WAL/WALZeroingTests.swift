@@ -1,15 +1,15 @@
 // WALZeroingTests.swift: the zeros that the log writes ahead of its small frames.
 // Belongs here: when they are written, and that they destroy nothing. Elsewhere: other crashes (WALCrashTests).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @Suite("log: zeros ahead of the frames")
 struct WALZeroingTests {
     /// Saves one entry per size; returns the number of writes to the log that were not frames.
     private func save(
-        _ sizes: [Int], on disk: FaultyDisk = FaultyDisk(), segmentBytes: Int = 4 << 20
+        _ sizes: [Int], on disk: SimulatedDisk = SimulatedDisk(), segmentBytes: Int = 4 << 20
     ) throws -> Int {
         let options = LogOptions(salt: 7, segmentBytes: segmentBytes)
         let log = try LogStore.open(disk: disk, directory: "wal", options: options).store
@@ -33,7 +33,7 @@ struct WALZeroingTests {
 
     @Test("a file system that cannot reserve space gets its zeros once, in advance")
     func withoutReservation() throws {
-        let disk = FaultyDisk(reservesSpace: false)
+        let disk = SimulatedDisk(reservesSpace: false)
         #expect(try save(Array(repeating: 4000, count: 20), on: disk) == 0)
         #expect(disk.contents("wal/0000000000000001.wal").count == 4 << 20)
     }
@@ -42,7 +42,7 @@ struct WALZeroingTests {
     func crashes(survival: Survival) throws {
         let options = LogOptions(salt: 7, segmentBytes: 64 << 10)
         for count in 0..<100 {
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             let log = try LogStore.open(disk: disk, directory: "wal", options: options).store
             disk.crash(afterOperation: disk.operations.count + count)
             var saved: [LogEntry] = []
