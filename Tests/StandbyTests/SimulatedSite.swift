@@ -1,5 +1,5 @@
 // SimulatedSite.swift: a cluster of three real replicas with their services, on a simulated clock.
-// Belongs here: calls, kills and partitions. Never here: what a standby must do (StandbySimulation.swift).
+// Belongs here: calls, restarts and partitions. Never here: what a standby must do (StandbySimulation.swift).
 
 import Calls
 import Raft
@@ -24,6 +24,9 @@ final class SimulatedSite {
     private let clock = SiteClock()
     private(set) var routers: [RouterRig] = []
     private var partition: (member: Int, until: UInt64)?
+    private var accident: DiskAccident?
+    /// The effects of the disk faults that have ended.
+    var diskEffects: [DiskAccident.Effect] = []
 
     init(clusterID: UInt64, stored: [SimulatedDisk] = [], standbyOf source: String = "") throws {
         world = try ClusterWorld(3, stored: stored, clusterID: clusterID, segmentBytes: 256 << 10) {
@@ -62,7 +65,8 @@ final class SimulatedSite {
 
     /// Copies all disks, which restarts all members.
     func backUp() throws -> [SimulatedDisk] {
-        try (0..<3).map { member in
+        try repairDisk()
+        return try (0..<3).map { member in
             let copy = world.disk(of: member).afterCrash(.everything)
             try kill(member)
             return copy
@@ -76,7 +80,8 @@ final class SimulatedSite {
     }
 
     func tick() throws {
-        for rig in routers where world.now % 250 == 0 { try rig.rig.log.housekeep() }
+        for rig in routers where world.now % 250 == 0 { try housekeep(rig.rig) }
+        if let accident, accident.hasStoppedMember || world.now >= accident.end { try repairDisk() }
         if let (member, until) = partition, world.now >= until {
             world.isolate(member, false)
             partition = nil
@@ -85,6 +90,15 @@ final class SimulatedSite {
         world.run(milliseconds: Self.tickMilliseconds)
         for rig in routers { rig.loop.pass(milliseconds: Self.tickMilliseconds) }
         settle()
+    }
+
+    private func housekeep(_ rig: ReplicaRig) throws {
+        do throws(StorageError) {
+            try rig.log.housekeep()
+        } catch {
+            guard rig === accident?.rig, case .disk(let cause) = error else { throw error }
+            if !cause.isTransient { rig.replica.logFailed(error) }
+        }
     }
 
     /// Runs until the clock shows a multiple of `milliseconds`.
@@ -106,10 +120,44 @@ final class SimulatedSite {
 
     /// Cuts the power of a member, which then restarts.
     func kill(_ member: Int) throws {
+        if accident?.member == member { try repairDisk() }
+        try restart(member) { world.kill(member) }
+    }
+
+    /// Makes a member's disk faulty, and repairs any other.
+    func breakDisk(of member: Int, _ kind: DiskAccident.Kind, milliseconds: UInt64) throws {
+        try repairDisk()
+        accident = DiskAccident(
+            kind: kind, member: member, rig: world[member], end: world.now + milliseconds)
+        accident?.begin()
+    }
+
+    /// Ends the disk fault, and restarts the member if the fault has stopped it.
+    func repairDisk() throws {
+        guard let accident = accident.take() else { return }
+        if let effect = accident.effect { diskEffects.append(effect) }
+        accident.clear()
+        guard accident.hasStoppedMember else { return }
+        try restart(accident.member) {
+            guard case .powerLoss(let survival) = accident.kind else {
+                return world.endProcess(accident.member)
+            }
+            world.kill(accident.member, survival)
+        }
+    }
+
+    private func restart(_ member: Int, after stop: () -> Void) throws {
         close(routers[member])
-        world.kill(member)
+        stop()
         try world.start(member, initialMembers: 3)
         routers[member] = router(of: member)
+    }
+
+    func holdElections(untilTerm term: UInt64) throws {
+        while let leader = world.leader, world[leader].status.term.rawValue < term {
+            try kill(leader)
+            for _ in 0..<400 where world.leader == nil { try tick() }
+        }
     }
 
     func isolate(_ member: Int, milliseconds: UInt64) {

@@ -95,6 +95,10 @@ extension StandbySimulation {
     /// The restored source has the same cluster ID, and passes the standby's revision before it can be reached.
     private func restoreSource(from backup: [SimulatedDisk], compacts: Bool) throws {
         (isTrusted, source) = (false, try SimulatedSite(clusterID: Self.sourceID, stored: backup))
+        // A lower term reveals the restore before the standby looks at any key.
+        if compacts, random(4) < 3 {
+            try source.holdElections(untilTerm: standby.record().sourceTerm)
+        }
         passStandby(by: Int64(1 + random(3)))
         if compacts { compactSource() }
         try expectStop()

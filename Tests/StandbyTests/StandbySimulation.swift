@@ -4,6 +4,7 @@
 import Calls
 import Raft
 import Services
+import SimulationDisk
 import Storage
 
 @testable import Etcd
@@ -35,7 +36,17 @@ final class StandbySimulation: StandbyHost {
     var heartbeatMilliseconds: UInt64?
     var renews = true
     /// The source's members fail at random, and so do the standby's, at any step of the follower.
-    var faults = (source: false, standby: true)
+    var faults = (source: false, standby: true) {
+        didSet {
+            do {
+                if !faults.source { try source.repairDisk() }
+                if !faults.standby { try standby.repairDisk() }
+            } catch {
+                failure = failure ?? error
+            }
+        }
+    }
+    var hasDiskFaults = true
     /// The keys at each revision of the history that the standby may have; the source adds to it while `isTrusted`.
     var history: [Int64: [String: ModelKey]] = [:]
     var isTrusted = true
@@ -46,8 +57,11 @@ final class StandbySimulation: StandbyHost {
     private(set) var now = Tick(milliseconds: 0)
     private(set) var servedReads = 0
     private(set) var kills = 0
+    private(set) var diskEffects: [DiskAccident.Effect] = []
 
     private var generator: SeededGenerator
+    /// A separate stream, so that a seed without disk faults does not depend on them.
+    private var diskGenerator: SeededGenerator
     private var follower: (member: Int, rig: ReplicaRig, logic: SourceFollower)?
     private var scouts: [Int: (rig: ReplicaRig, logic: SourceScout)] = [:]
     /// The member whose scout is running.
@@ -59,6 +73,7 @@ final class StandbySimulation: StandbyHost {
 
     init(seed: UInt64) throws {
         generator = SeededGenerator(seed: seed)
+        diskGenerator = SeededGenerator(seed: ~seed)
         source = try SimulatedSite(clusterID: Self.sourceID)
         standby = try SimulatedSite(clusterID: Self.standbyID, standbyOf: "source")
         // A member's relay, follower and replica compare their times, and clients act at round ones.
@@ -142,6 +157,7 @@ final class StandbySimulation: StandbyHost {
         do {
             try source.tick()
             try standby.tick()
+            for site in [source, standby] { diskEffects += exchange(&site.diskEffects, with: []) }
             try network.stray?.site.tick()
             network.deliver()
             if writes, now.milliseconds % 125 == 0 { write(to: source) }
@@ -179,8 +195,27 @@ final class StandbySimulation: StandbyHost {
     func injectFault(into site: SimulatedSite) throws {
         let member = random(3) == 0 ? random(3) : site.world.leader ?? 0
         guard random(3) > 0 else { return site.isolate(member, milliseconds: 2000) }
+        if hasDiskFaults, diskGenerator.next(below: 3) > 0 {
+            return try breakDisk(of: member, in: site)
+        }
         kills += 1
         try site.kill(member)
+    }
+
+    private func breakDisk(of member: Int, in site: SimulatedSite) throws {
+        let coin = diskGenerator.next(below: 2) == 0
+        var kinds: [DiskAccident.Kind] = [
+            .powerLoss(.nothing), .powerLoss(coin ? .evens : .odds), .failure(.write),
+            .failure(.sync),
+        ]
+        // A rollback gives up, by design, if either cluster runs out of space.
+        if !writesToStandby { kinds.append(.full(copiesOnWrite: coin)) }
+        let kind = kinds[Int(diskGenerator.next(below: UInt64(kinds.count)))]
+        try site.breakDisk(of: member, kind, milliseconds: 2000)
+        guard writes, case .powerLoss = kind else { return }
+        // Most other writes fit into one sector, and so cannot be torn.
+        let value = (0..<40).map { _ in "\(diskGenerator.next())" }.joined()
+        source.call(.put, PutRequest.with { ($0.key, $0.value) = ("k0", Bytes(value)) })
     }
 
     private func write(to site: SimulatedSite) {

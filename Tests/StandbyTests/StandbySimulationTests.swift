@@ -11,9 +11,17 @@ import Testing
 @testable import MemberTestSupport
 
 @Suite struct StandbySimulationTests {
+    private struct Summary: Equatable {
+        let milliseconds: UInt64
+        let reads: Int
+        let responses: Int
+        let kills: Int
+        let diskEffects: [DiskAccident.Effect]
+    }
+
     @discardableResult
     private static func run(seed: UInt64, _ scenario: (StandbySimulation) throws -> Void) throws
-        -> StandbySimulation
+        -> Summary
     {
         let simulation = try StandbySimulation(seed: seed)
         do {
@@ -21,16 +29,15 @@ import Testing
         } catch {
             throw ModelFailure("seed \(seed): \(error)")
         }
-        return simulation
+        return Summary(
+            milliseconds: simulation.now.milliseconds, reads: simulation.servedReads,
+            responses: simulation.clients?.responseCount ?? 0, kills: simulation.kills,
+            diskEffects: simulation.diskEffects)
     }
 
-    /// Returns the run's final time, the linearizable reads that were served, and the kills.
     @discardableResult
-    private static func run(seed: UInt64) throws -> [Int] {
-        let simulation = try run(seed: seed) {
-            try $0.runLife(accident: seed % StandbySimulation.accidentCount)
-        }
-        return [Int(simulation.now.milliseconds), simulation.servedReads, simulation.kills]
+    private static func run(seed: UInt64) throws -> Summary {
+        try run(seed: seed) { try $0.runLife(accident: seed % StandbySimulation.accidentCount) }
     }
 
     @Test(
@@ -38,33 +45,38 @@ import Testing
     func seeded() throws {
         let seeds = modelSeeds(default: 1...8)
         let runs = try seeds.map(Self.run)
-        let (reads, kills) = (runs.map { $0[1] }.reduce(0, +), runs.map { $0[2] }.reduce(0, +))
+        let (reads, kills) = (runs.map(\.reads).reduce(0, +), runs.map(\.kills).reduce(0, +))
         Console.warn(
             "standby simulation: \(seeds.count) seeds, \(reads) linearizable reads, \(kills) kills")
         #expect(reads >= seeds.count && kills >= seeds.count)
+        for effect in DiskAccident.Effect.allCases {
+            let count = runs.flatMap(\.diskEffects).count { $0 == effect }
+            Console.warn("standby simulation: \(effect): \(count)")
+            #expect(count >= seeds.count / 8, "too few disk faults have caused \(effect)")
+        }
         #expect(try Self.run(seed: seeds.lowerBound) == runs[0], "a seed must repeat its run")
     }
 
-    /// Returns the run's final time, the responses that clients got, and the kills.
     @discardableResult
-    private static func runRelay(seed: UInt64) throws -> [Int] {
-        let simulation = try run(seed: seed) {
+    private static func runRelay(seed: UInt64) throws -> Summary {
+        try run(seed: seed) {
             try $0.runRelay(accident: seed % StandbySimulation.relayAccidentCount)
         }
-        return [
-            Int(simulation.now.milliseconds), simulation.clients?.responseCount ?? 0,
-            simulation.kills,
-        ]
     }
 
     @Test("standby: with forwarding, clients on both sides see one store, also through a promotion")
     func relay() throws {
         let seeds = modelSeeds(default: 4...7)
         let runs = try seeds.map(Self.runRelay)
-        let (responses, kills) = (runs.map { $0[1] }.reduce(0, +), runs.map { $0[2] }.reduce(0, +))
+        let (responses, kills) = (
+            runs.map(\.responses).reduce(0, +), runs.map(\.kills).reduce(0, +)
+        )
+        let diskFaults = runs.flatMap(\.diskEffects).count
         Console.warn(
-            "forwarding simulation: \(seeds.count) seeds, \(responses) responses, \(kills) kills")
-        #expect(responses >= 100 * seeds.count && kills >= seeds.count)
+            "forwarding simulation: \(seeds.count) seeds, \(responses) responses, \(kills) kills, "
+                + "\(diskFaults) disk faults")
+        #expect(responses >= 100 * seeds.count && kills + diskFaults >= seeds.count)
+        #expect(min(kills, diskFaults) >= seeds.count / 4)
         #expect(
             try Self.runRelay(seed: seeds.lowerBound) == runs[0], "a seed must repeat its run")
     }
@@ -87,7 +99,10 @@ import Testing
     func rollback() throws {
         try modelSeeds(default: 4...7).forEach(Self.runRollback)
         // This one grants a lease ID again after an interrupted round.
-        try Self.runRollback(seed: 33)
+        try Self.run(seed: 33) {
+            $0.hasDiskFaults = false
+            try $0.runRollback(.kills)
+        }
     }
 
     #if SIMULATION
@@ -95,7 +110,7 @@ import Testing
         private static let firstSeeds: [StandbyBug: UInt64] = [
             .ancestryUnchecked: 2, .replacedWithoutBackup: 3, .volunteerIgnored: 5,
             .barrierPassedEarly: 3,
-            .leasesNotRestarted: 3, .openWritesIgnored: 5, .holdReleasedEarly: 5,
+            .leasesNotRestarted: 4, .openWritesIgnored: 5, .holdReleasedEarly: 5,
             .unknownOutcomeIgnored: 6,
             .directWritesIgnored: 5, .replayUnguarded: 6, .targetUnchecked: 7,
         ]
