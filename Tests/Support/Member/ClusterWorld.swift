@@ -107,9 +107,15 @@ final class ClusterWorld {
 
     /// Cuts the power: what was not synced may be lost, and the others see its connections close.
     func kill(_ place: Int, _ survival: Survival = .nothing) {
+        endProcess(place)
+        disks[place] = disks[place].afterCrash(survival)
+    }
+
+    /// Ends a member's process; what it did not sync stays in the page cache.
+    func endProcess(_ place: Int) {
         rigs[place] = nil
         writes[place] = nil
-        disks[place] = disks[place].afterCrash(survival)
+        disks[place].processEnded()
         for other in rigs.compactMap({ $0 }) {
             other.replica.disconnected(MemberID(ids[place]))
             other.replica.forwardLost(to: MemberID(ids[place]))
