@@ -199,6 +199,7 @@ struct FaultTests {
         let gone = world.addNode(
             identity: Identity(clusterID: 0xc1, memberID: 0xff), initialMembers: [], peers: [])
         gone.isRetired = true
+        try gone.disk.createDirectory("data")
         let file = try gone.disk.open("data/db", create: true)
         try [UInt8](repeating: 1, count: 10).withUnsafeBytes { try file.write($0, at: 0) }
         #expect(gone.disk.flipBit(in: ["data/db"]))

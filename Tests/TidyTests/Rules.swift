@@ -135,7 +135,7 @@ enum Rules {
             for (index, line) in file.code.enumerated() where line.contains(word) {
                 // Chance is fine when it is drawn from a generator that was handed in.
                 let statement = file.code[index..<min(index + 4, file.code.count)].joined()
-                if !statement.contains("using:") {
+                if !statement.contains("using:"), !line.contains("case " + word) {
                     complaints.append("\(file.place(index)): chance in a deterministic part")
                 }
             }

@@ -83,8 +83,6 @@ import Testing
         "Tests/BackupTests/ModelPlace.swift",
         "Tests/StorageTests/PageConcurrencyTests.swift",
         "Tests/StorageTests/WAL/WALWriterTests.swift",
-        "Tests/Support/Disk/FaultyDisk.swift",
-        "Tests/Support/Disk/FaultyFile.swift",
         "Tests/Races/Probe.swift",
     ]
 
