@@ -3,8 +3,8 @@
 // Source: Server/Backup/ArchiveThread.swift. Raft has a clock of its own, so that days can pass in one step.
 
 import Raft
+import SimulationDisk
 import Storage
-import TestSupport
 
 @testable import Backup
 @testable import Etcd
@@ -61,7 +61,7 @@ final class ModelCluster {
     private var generator: SeededGenerator
 
     init(
-        _ count: Int, stored: [FaultyDisk] = [], ids: [UInt64]? = nil, history: [State],
+        _ count: Int, stored: [SimulatedDisk] = [], ids: [UInt64]? = nil, history: [State],
         time: ModelTime,
         place: ModelPlace,
         isPerMember: Bool, seed: UInt64

@@ -4,8 +4,8 @@
 // within its action.
 
 import Raft
+import SimulationDisk
 import Storage
-import TestSupport
 
 @testable import Backup
 @testable import Etcd
@@ -221,7 +221,7 @@ final class OperatorModel {
         time.milliseconds += 1000
         truth.append((time.milliseconds - 1000, nil))
         time.milliseconds += 10_000
-        let (disk, bump) = (FaultyDisk(), Int64(pick([0, 1000, 1000])))
+        let (disk, bump) = (SimulatedDisk(), Int64(pick([0, 1000, 1000])))
         try store(rebuild, on: disk, bump: bump)
         var history = production.history.filter { $0.revision <= target.revision }
         if bump > 0 {
@@ -236,7 +236,7 @@ final class OperatorModel {
     }
 
     /// What `martlet snapshot restore` does after the replay.
-    private func store(_ rebuild: ArchiveRebuild, on disk: FaultyDisk, bump: Int64) throws {
+    private func store(_ rebuild: ArchiveRebuild, on disk: SimulatedDisk, bump: Int64) throws {
         let cluster = NewCluster(members: [ClusterWorld.row(0)], identity: ReplicaRig.identity)
         let builder = try StoreBuilder(
             path: ReplicaRig.directory, disk: disk, segmentBytes: 256 << 10)

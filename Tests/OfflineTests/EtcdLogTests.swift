@@ -3,8 +3,8 @@
 
 import CChecksum
 import Foundation
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Bolt
@@ -412,7 +412,7 @@ import Testing
         let replay = try EtcdReplay(log, after: 0, path: "wal")
         let cluster = NewCluster(
             members: [], identity: Identity(clusterID: 99, memberID: 7))
-        let builder = try StoreBuilder(path: "data", disk: FaultyDisk(), segmentBytes: 64 << 10)
+        let builder = try StoreBuilder(path: "data", disk: SimulatedDisk(), segmentBytes: 64 << 10)
         try builder.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
         }
@@ -440,7 +440,7 @@ import Testing
         let raised = [UInt64(5), 6].map { AlarmRow(member: $0, kind: AlarmType.noSpace.rawValue) }
         let replay = try EtcdReplay(
             try EtcdLog([writer.file], after: 0), after: 0, path: "wal", alarms: raised)
-        let builder = try StoreBuilder(path: "data", disk: FaultyDisk(), segmentBytes: 64 << 10)
+        let builder = try StoreBuilder(path: "data", disk: SimulatedDisk(), segmentBytes: 64 << 10)
         try builder.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
             // As the importer leaves them.

@@ -3,8 +3,8 @@
 // (BoltCorruptionTests).
 
 import Foundation
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Bolt
@@ -52,7 +52,7 @@ import Testing
         let store = try EtcdStore(InputFile(path))
         _ = try store.verify(isQuiet: true)
         if let later { try write(later, to: path) }
-        let builder = try StoreBuilder(path: "data", disk: FaultyDisk(), segmentBytes: 64 << 10)
+        let builder = try StoreBuilder(path: "data", disk: SimulatedDisk(), segmentBytes: 64 << 10)
         let cluster = NewCluster(members: [], identity: Identity(clusterID: 9, memberID: 7))
         try EtcdImporter(store, into: builder, cluster: cluster).run()
         return builder

@@ -3,8 +3,8 @@
 // (Tests/Conformance/test_migrate_v2.py).
 // Source: as in EtcdV2Snapshot.swift and EtcdV2Request.swift.
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Etcd
@@ -36,7 +36,7 @@ import Testing
         let count: Int
 
         init(_ json: String, _ requests: [EtcdV2Request] = []) throws {
-            builder = try StoreBuilder(path: "data", disk: FaultyDisk(), segmentBytes: 64 << 10)
+            builder = try StoreBuilder(path: "data", disk: SimulatedDisk(), segmentBytes: 64 << 10)
             try builder.write { (connection) throws(StorageError) in
                 try Schema.create(on: connection)
             }

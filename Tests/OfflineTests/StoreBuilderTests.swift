@@ -3,8 +3,8 @@
 
 import Glibc
 import Raft
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Bolt
@@ -21,7 +21,7 @@ import Testing
 
     private static let segmentBytes = 64 << 10
 
-    private func build(_ disk: FaultyDisk, bump: RevisionBump = RevisionBump()) throws {
+    private func build(_ disk: SimulatedDisk, bump: RevisionBump = RevisionBump()) throws {
         let builder = try StoreBuilder(path: "data", disk: disk, segmentBytes: Self.segmentBytes)
         try builder.write { (connection) throws(StorageError) in
             try Schema.create(on: connection)
@@ -46,7 +46,7 @@ import Testing
     }
 
     /// The revision and the members of the store in a directory, as a server finds them.
-    private func opened(_ disk: FaultyDisk) throws -> (
+    private func opened(_ disk: SimulatedDisk) throws -> (
         revision: Int64, members: [UInt64], compacted: Int64
     ) {
         let directory = try DataDirectory(path: "data", disk: disk)
@@ -66,7 +66,7 @@ import Testing
 
     @Test("builder: the store has what was written, and its member continues from there")
     func whole() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try build(disk)
         let found = try opened(disk)
         #expect(found.revision == 51 && found.members == [7, 8] && found.compacted == -1)
@@ -74,7 +74,7 @@ import Testing
 
     @Test("builder: a raised revision is the current one, and what lies before is compacted")
     func bumped() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try build(disk, bump: RevisionBump(amount: 1000, marksCompacted: true))
         let found = try opened(disk)
         #expect(found.revision == 1051 && found.compacted == 1051)
@@ -82,7 +82,7 @@ import Testing
 
     @Test("builder: a directory with only the leftovers of a refused server is accepted")
     func refusedServer() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         for path in ["data", "data/log", "data/fixtures", "data/fixtures/client"] {
             try disk.createDirectory(path)
         }
@@ -98,7 +98,7 @@ import Testing
     @Test(
         "builder: the log may have a disk of its own, with a lost+found", arguments: [false, true])
     func logOnOwnDisk(isInterrupted: Bool) throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         for path in ["data", "data/log", "data/log/lost+found"] { try disk.createDirectory(path) }
         if isInterrupted { disk.plant("data/UNFINISHED", []) }
         try build(disk)
@@ -114,7 +114,7 @@ import Testing
         var crashPoint = 0
         var isFinished = false
         while !isFinished {
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             disk.crash(afterOperation: crashPoint)
             do {
                 try build(disk)
@@ -146,13 +146,13 @@ import Testing
         "builder: once the identity is written, the store is complete after any crash",
         arguments: [Survival.nothing, .everything, .evens, .odds, .random(seed: 6)])
     func crashesAtTheEnd(survival: Survival) throws {
-        let whole = FaultyDisk()
+        let whole = SimulatedDisk()
         try build(whole)
         let operations = whole.operations
         let renamed = try #require(operations.lastIndex { $0.path == "data/identity.new" })
         var owned = 0
         for count in renamed + 1...operations.count {
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             disk.crash(afterOperation: count)
             do {
                 try build(disk)
@@ -171,7 +171,7 @@ import Testing
     // this.
     @Test("builder: a complete store with a stale UNFINISHED marker is kept, and opens")
     func putBack() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try build(disk)
         disk.plant("data/UNFINISHED", [])
         let names = try disk.list("data")
@@ -185,14 +185,14 @@ import Testing
 
     @Test("builder: a directory that holds anything is left alone")
     func occupied() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try disk.createDirectory("data")
         disk.plant("data/notes", [1])
         #expect(throws: CommandError.store(.occupied(directory: "data"), directory: "data")) {
             try build(disk)
         }
         #expect(try disk.list("data") == ["notes"])
-        let other = FaultyDisk()
+        let other = SimulatedDisk()
         try build(other)
         #expect(throws: CommandError.self) { try build(other) }
         #expect(try opened(other).revision == 51)
@@ -200,7 +200,7 @@ import Testing
 
     @Test("store: a log that is gone is an error that names it, not a trap")
     func lostLog() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try build(disk)
         for name in try disk.list("data/log") { try disk.remove("data/log/\(name)") }
         let directory = try DataDirectory(path: "data", disk: disk)
@@ -217,7 +217,7 @@ import Testing
         "store: if its newest state is lost it is refused, and the database stays as it is",
         arguments: [true, false])
     func lostState(isReadable: Bool) throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try build(disk)
         let database = disk.contents("data/db")
         if isReadable {
@@ -236,7 +236,7 @@ import Testing
     @Test("store: startup fails if a slot of db.meta can be neither read nor written")
     func lostSlot() throws {
         // Given a disk that cannot read the older slot
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try build(disk)
         disk.spoil("data/db.meta", 0..<1)
         let directory = try DataDirectory(path: "data", disk: disk)
@@ -256,7 +256,7 @@ import Testing
     // Without this, it is taken for one of the usual kind.
     @Test("store: an entry of an unknown kind is attributed to a newer version")
     func newerEntry() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try build(disk)
         let directory = try DataDirectory(path: "data", disk: disk)
         let log = try OpenedStore(
@@ -276,7 +276,7 @@ import Testing
     @Test("store: only a directory with a member's data has data, regardless of its owner")
     func hasData() throws {
         // Given an initial member that was refused before it took part in anything
-        let blank = FaultyDisk()
+        let blank = SimulatedDisk()
         let directory = try DataDirectory(path: "data", disk: blank)
         #expect(try !directory.hasData())
         try directory.setIdentity(Self.cluster.stored)
@@ -288,7 +288,7 @@ import Testing
         // Then its files are no data; those of a member are, the log or the database alone too
         #expect(try !blank.list("data/log").isEmpty && !directory.hasData())
         for lost in ["db", "log"] {
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             try build(disk)
             try disk.remove("data/identity")
             for name in try disk.list("data/log") where lost == "log" {
@@ -301,7 +301,7 @@ import Testing
 
     @Test("builder: it fails on a full disk, and can restart once there is space")
     func full() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         disk.setCapacity(20_000)
         #expect(throws: CommandError.self) { try build(disk) }
         disk.setCapacity(1 << 30)

@@ -4,9 +4,9 @@
 
 import Foundation
 import Glibc
+import SimulationDisk
 import Storage
 import Synchronization
-import TestSupport
 import Testing
 
 @testable import Backup
@@ -31,7 +31,7 @@ import Testing
         init() throws {
             var registry = MetricRegistry()
             metrics = BackupMetrics(&registry)
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             let segmentBytes = 64 << 10
             // It holds the directory as long as it lives.
             do {
@@ -123,7 +123,7 @@ import Testing
     @Test("backup: none is made on the data disk if it would leave too little space for writes")
     func space() throws {
         let rig = try Rig()
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let backup: UInt64 = 1 << 30
         disk.setCapacity(backup + BackupWriter.storeReserveBytes - 1)
         try rig.writer(disk: disk).checkSpace(for: backup)

@@ -3,9 +3,9 @@
 // Source: Rules.md K10; Replication.md, "Membership": an id whose data was lost must not be used again.
 
 import Logging
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member
@@ -55,7 +55,7 @@ import TestSupport
         ).configuration
         let bootstrapper = Bootstrapper(
             configuration: configuration,
-            directory: try DataDirectory(path: "data", disk: FaultyDisk()),
+            directory: try DataDirectory(path: "data", disk: SimulatedDisk()),
             sendRequest: { _, kind, bytes in cluster.respond(kind, bytes) },
             logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() })
         let stored = try bootstrapper.claim()
@@ -88,7 +88,7 @@ import TestSupport
                 "--name=b", "--initial-cluster-state=existing",
                 "--initial-advertise-peer-urls=http://b:1",
                 "--initial-cluster=a=http://a:1,b=http://b:1,c=http://c:1"
-            ).configuration, directory: try DataDirectory(path: "data", disk: FaultyDisk()),
+            ).configuration, directory: try DataDirectory(path: "data", disk: SimulatedDisk()),
             sendRequest: { url, kind, _ in
                 guard kind == .bootstrapRequest else { return replaced }
                 if url.host == "a" {
@@ -124,7 +124,7 @@ import TestSupport
     @Test(
         "bootstrap: new settings apply after a failed bootstrap, but not once the member has data")
     func initialMemberStartsOver() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         // Given one that was given a wrong URL, and keeps using it
         let wrong = "a=http://z:1,b=http://b:1"
@@ -149,7 +149,7 @@ import TestSupport
     // is stopped.
     @Test("bootstrap: a refused initial member does not bootstrap later when no peer is reachable")
     func refusalStays() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let cluster = Cluster()
         let words = "has already been bootstrapped"
         let refused = try DataDirectory(path: "data", disk: disk)
@@ -173,7 +173,7 @@ import TestSupport
         "bootstrap: a refusal counts also if a crash has left the initial member's identity beside it"
     )
     func interruptedRefusal() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         _ = try claim("new", in: directory)
         disk.plant("data/REFUSED", [])
@@ -184,7 +184,7 @@ import TestSupport
     // Without this, it rejoins on top of the data, under a fresh identity.
     @Test("bootstrap: data without an identity file is refused before any peer is queried")
     func identityMissing() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         disk.plant("data/db", [1])
         var requestCount = 0

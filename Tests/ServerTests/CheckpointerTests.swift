@@ -3,9 +3,9 @@
 
 import Glibc
 import Machine
+import SimulationDisk
 import Storage
 import Synchronization
-import TestSupport
 import Testing
 
 @testable import Etcd
@@ -197,7 +197,7 @@ private final class CheckpointDriver {
     @Test("disk full: log retained for lagging members is deleted before any put is refused")
     func keptLogGoesFirst() throws {
         // Given a disk without space for all the log that would be kept
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 1 << 20)
         let rig = try ReplicaRig(disk: disk, segmentBytes: 1 << 20, retainedBytes: 16 << 20)
         rig.start()

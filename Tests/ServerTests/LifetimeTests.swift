@@ -2,9 +2,9 @@
 // Belongs here: lifetimes of a whole member. Never here: behaviour.
 // Why: a member that installed a snapshot starts again in place, and the simulator starts thousands.
 
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Member
 @testable import MemberTestSupport

@@ -3,9 +3,9 @@
 
 import Dispatch
 import Formatting
+import SimulationDisk
 import Storage
 import Synchronization
-import TestSupport
 import Testing
 
 @testable import Etcd
@@ -288,7 +288,7 @@ import Testing
         let lines = LoggedLines()
         let clock = SteppingClock(nanoseconds)
         let disk = TimedDisk(
-            FaultyDisk(), logDirectory: "log", metrics: make().disk, logger: lines.logger
+            SimulatedDisk(), logDirectory: "log", metrics: make().disk, logger: lines.logger
         ) { clock.look() }
         try disk.createDirectory("log")
         let file = try disk.open(path, create: true)
@@ -317,7 +317,7 @@ import Testing
     func kindsOfSyncs() throws {
         let metrics = make().disk
         let disk = TimedDisk(
-            FaultyDisk(), logDirectory: "log", metrics: metrics, logger: LoggedLines().logger)
+            SimulatedDisk(), logDirectory: "log", metrics: metrics, logger: LoggedLines().logger)
         try disk.createDirectory("log")
         for path in ["log/1.wal", "log/prepare.tmp", "db", "db.pages", "db.meta"] {
             try disk.open(path, create: true).sync()

@@ -3,7 +3,7 @@
 
 import Foundation
 import Logging
-import TestSupport
+import SimulationDisk
 import Testing
 import Transport
 
@@ -26,7 +26,7 @@ import Transport
         let logger: Logger = configuration.makeLogger(writingTo: sink)
 
         try configuration.makeCertificates(
-            in: DataDirectory(path: "data", disk: FaultyDisk()), logger: logger)
+            in: DataDirectory(path: "data", disk: SimulatedDisk()), logger: logger)
         sink.stop(within: patienceNanoseconds)
 
         let text = try String(contentsOfFile: "\(path)/log", encoding: .utf8)

@@ -1,9 +1,9 @@
 // PacedDiskTests.swift: the pieces in which background writes reach modelled disks.
 // Belongs here: their duration, the bandwidth that they leave, and errors. Never here: real disks (Benchmarks/disks).
 
+import SimulationDisk
 import Storage
 import Synchronization
-import TestSupport
 import Testing
 
 @testable import Server

@@ -6,8 +6,8 @@ import Foundation
 import Logging
 import NIOCore
 import NIOPosix
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 import Transport
 

@@ -8,9 +8,9 @@ import Logging
 import NIOCore
 import NIOPosix
 import Offline
+import SimulationDisk
 import Storage
 import Synchronization
-import TestSupport
 import Testing
 import Transport
 
@@ -163,7 +163,7 @@ import Transport
         let check = InitialMemberCheck(
             StoredIdentity(Identity(clusterID: 9, memberID: 1), initialMembers: initialMembers),
             client: client,
-            directory: try DataDirectory(path: "data", disk: FaultyDisk()), logger: Self.logger)
+            directory: try DataDirectory(path: "data", disk: SimulatedDisk()), logger: Self.logger)
         check.start(confirmed: {}, failed: {})
         // The silent port does not report connections. A pause that is too short only weakens the test.
         usleep(100_000)
@@ -216,7 +216,7 @@ extension StartTests {
             MemberRow(
                 id: id, name: "m\(id)", peerURLs: ["\(url)"], clientURLs: [], role: .voter)
         }
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let files = MigrationFiles(try DataDirectory(path: "data", disk: disk))
         let image = MigrationImage.sample(1)
         let pages = try disk.open("data/takeover-\(image.digest.prefix(16)).db", create: true)

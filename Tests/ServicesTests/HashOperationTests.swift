@@ -2,9 +2,9 @@
 // Belongs here: HashOperation alone. Never here: the call (RequestRouter).
 // Source: Rules.md M6, which has the form of records, too.
 
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

@@ -2,8 +2,8 @@
 // Belongs here: what is kept for them, for how long, and who has a turn meanwhile.
 // Never here: the bytes of a response (RangeOperationTests.swift).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Calls

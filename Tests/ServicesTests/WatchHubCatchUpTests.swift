@@ -3,8 +3,8 @@
 // cost (WatchHubLoadTests).
 // Source: Rules.md W4, W6, W10, W19.
 
+import SimulationDisk
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

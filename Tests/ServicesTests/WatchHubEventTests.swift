@@ -3,9 +3,9 @@
 // (WatchHubTests).
 // Source: Rules.md W2, W3, W8-W13.
 
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

@@ -2,9 +2,9 @@
 // Belongs here: random interleavings against the history. Never here: single cases (WatchHubTests).
 // Source: Rules.md W4, W8-W11, W16, W19; Architecture.md, "Invariants", 4.
 
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import EtcdTestSupport

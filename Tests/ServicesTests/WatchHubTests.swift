@@ -2,9 +2,9 @@
 // Belongs here: one situation a test. Never here: random interleavings (WatchHubRandomTests).
 // Source: Rules.md W1-W19.
 
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Calls
 @testable import Etcd

@@ -4,8 +4,8 @@
 // Source: etcd's client/pkg/srv and server/embed: names, order and texts.
 
 import Logging
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Etcd
@@ -200,7 +200,7 @@ private final class FakeNames: NameService {
         for number in 1...3 {
             let configuration = try start(
                 settings("n\(number)", "http://10.0.0.\(number):2380"),
-                in: DataDirectory(path: "data", disk: FaultyDisk()), names)
+                in: DataDirectory(path: "data", disk: SimulatedDisk()), names)
             let plan = try BootstrapPlan.decide(configuration, running: nil)
             guard case .bootstrap(let identity, let members) = plan else {
                 Issue.record("\(plan)")
@@ -215,7 +215,7 @@ private final class FakeNames: NameService {
 
     @Test("start: a member with an identity asks no name server, and keeps the URL it began with")
     func restart() throws {
-        let directory = try DataDirectory(path: "data", disk: FaultyDisk())
+        let directory = try DataDirectory(path: "data", disk: SimulatedDisk())
         let row = MemberRow(
             id: 2, name: "n2", peerURLs: ["http://b.x.y:2380"], clientURLs: [], role: .voter)
         try directory.setIdentity(
@@ -228,7 +228,7 @@ private final class FakeNames: NameService {
 
     @Test("start: the error says that the first start failed, as etcd's does")
     func startError() throws {
-        let directory = try DataDirectory(path: "data", disk: FaultyDisk())
+        let directory = try DataDirectory(path: "data", disk: SimulatedDisk())
         let error = #expect(throws: NodeError.self) {
             try start(settings(), in: directory, FakeNames([:]))
         }

@@ -50,7 +50,7 @@ struct DiskAccident {
     /// What the member has noticed, or what the power loss does to its files.
     var effect: Effect? {
         switch kind {
-        case .full: return rig.status.isDiskFull ? .fullDisk : nil
+        case .full: return rig.status.resources.isDiskFull ? .fullDisk : nil
         case _ where !hasStoppedMember: return nil
         case .failure(let operation): return operation == .sync ? .failedSync : .failedWrite
         case .powerLoss(let survival):

@@ -154,7 +154,7 @@ final class SimulatedSite {
     }
 
     func holdElections(untilTerm term: UInt64) throws {
-        while let leader = world.leader, world[leader].status.term.rawValue < term {
+        while let leader = world.leader, world[leader].status.raft.term.rawValue < term {
             try kill(leader)
             for _ in 0..<400 where world.leader == nil { try tick() }
         }

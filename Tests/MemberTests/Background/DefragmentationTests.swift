@@ -4,8 +4,8 @@
 // use. Without this, the alarm stays, and no call can change that.
 
 import Raft
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Calls

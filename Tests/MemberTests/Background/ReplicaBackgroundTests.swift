@@ -3,9 +3,9 @@
 // Source: Rules.md C1-C6, M2-M4.
 
 import Raft
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

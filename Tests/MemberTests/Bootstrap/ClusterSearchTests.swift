@@ -3,8 +3,8 @@
 // (BootstrapParticipantTests.swift).
 
 import Calls
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Etcd
@@ -12,7 +12,7 @@ import Testing
 @testable import MemberTestSupport
 
 @Suite struct ClusterSearchTests {
-    private let disk = FaultyDisk()
+    private let disk = SimulatedDisk()
 
     private func search(_ directory: DataDirectory) throws -> ClusterSearch? {
         try ClusterSearch(name: "n1", peerURLs: ["http://n1:1"], processNonce: 7, in: directory)

@@ -4,9 +4,9 @@
 // Source: Troubleshooting.md, "Disk full" and "Disk errors".
 
 import Raft
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

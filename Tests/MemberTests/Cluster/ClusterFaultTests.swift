@@ -4,9 +4,9 @@
 // Source: Architecture.md, "Invariants"; Rules.md G12, K9, L12; Docs.docc/Raft.md, "Bounds".
 
 import Raft
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 import Transport
 
 @testable import Calls

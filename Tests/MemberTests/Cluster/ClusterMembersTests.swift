@@ -4,9 +4,9 @@
 // Source: Rules.md K2-K6, K9; Raft paper §6; Replication.md, "Membership".
 
 import Raft
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

@@ -3,9 +3,9 @@
 // Source: Replication.md, "Request forwarding"; Rules.md G4, G7, G8, M9.
 
 import Raft
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

@@ -3,8 +3,8 @@
 
 import Calls
 import Raft
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Etcd

@@ -2,9 +2,9 @@
 // Belongs here: unreadable and corrupt pages. Never here: reverted disks in a whole cluster (PeerAccidentTests.swift).
 // Source: Replication.md, "Conflicting histories".
 
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member
@@ -14,7 +14,7 @@ import TestSupport
     private enum Verdict { case accepted, refused, failed, postponed }
 
     /// The disk of the member that fetches.
-    private let disk: FaultyDisk
+    private let disk: SimulatedDisk
     /// Continues the history of that member.
     private let successor: ReplicaRig
     /// Has another lease, in a page that its later write does not change.

@@ -3,10 +3,10 @@
 // Source: Replication.md, "Exactly-once forwarding".
 
 import Raft
+import SimulationDisk
 import Storage
 import Synchronization
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

@@ -3,7 +3,7 @@
 // (StorageTests), several releases in one cluster (the scenario `rolling`, test_format_upgrade.py).
 
 import Raft
-import TestSupport
+import SimulationDisk
 import Testing
 
 @testable import Etcd

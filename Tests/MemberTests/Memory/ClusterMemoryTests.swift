@@ -3,7 +3,7 @@
 // Source: Memory.md.
 
 import Raft
-import TestSupport
+import SimulationDisk
 import Testing
 
 @testable import Etcd

@@ -2,8 +2,8 @@
 // Belongs here: the rules alone. Never here: disks that are full (ClusterDiskTests.swift, ReplicaSpaceTests.swift).
 
 import Raft
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Etcd
@@ -14,7 +14,7 @@ import Testing
     private static let members = (1...3).map { MemberID($0) }
 
     private static func diskSpace() -> ClusterDiskSpace {
-        ClusterDiskSpace(of: members[0], DiskSpaceMonitor(disk: FaultyDisk(), directory: "d"))
+        ClusterDiskSpace(of: members[0], DiskSpaceMonitor(disk: SimulatedDisk(), directory: "d"))
     }
 
     @Test("disk: a quorum needs voters with space; absent voters count once a disk is full")

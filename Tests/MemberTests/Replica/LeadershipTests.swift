@@ -2,7 +2,7 @@
 // Belongs here: the rules alone. Never here: elections (ClusterTests.swift), reasons (ClusterDiskTests.swift).
 
 import Raft
-import TestSupport
+import SimulationDisk
 import Testing
 
 @testable import Etcd
@@ -40,7 +40,7 @@ import Testing
 
     @Test("a member has the state of a follower or of a leader, never both")
     func roles() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 256 << 10)
         let rig = try ReplicaRig(disk: disk)
         let admission = rig.replica.admission

@@ -3,9 +3,9 @@
 // Source: Replication.md, "Isolated requests".
 
 import Raft
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

@@ -4,9 +4,9 @@
 // Source: Compatibility.md, "Limits"; Architecture.md, "The write path", 3.
 
 import Raft
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

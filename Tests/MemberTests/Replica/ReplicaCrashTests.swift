@@ -2,9 +2,9 @@
 // Belongs here: crash points, the model, reopening. Never here: one part's crashes (StorageTests).
 // Source: Architecture.md, "Invariants", 1 to 4; Replication.md, "Crash recovery".
 
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import EtcdTestSupport
@@ -100,8 +100,8 @@ import TestSupport
     }
 
     /// A disk on which the log's first segment is there and nothing else.
-    private static func freshDisk(segmentBytes: Int = segmentBytes) throws -> FaultyDisk {
-        let disk = FaultyDisk()
+    private static func freshDisk(segmentBytes: Int = segmentBytes) throws -> SimulatedDisk {
+        let disk = SimulatedDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: segmentBytes)
         return disk
     }
@@ -112,7 +112,7 @@ import TestSupport
     /// - Returns: which one.
     @discardableResult
     private static func expectRecovered(
-        _ disk: FaultyDisk, from acknowledged: Int, in milestones: [Milestone], _ what: Comment
+        _ disk: SimulatedDisk, from acknowledged: Int, in milestones: [Milestone], _ what: Comment
     ) throws -> Int {
         // Opening changes nothing that counts: after a second crash at once it opens the same.
         let first = try ReplicaRig(disk: disk).pages.committedState

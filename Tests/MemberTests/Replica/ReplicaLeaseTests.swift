@@ -2,9 +2,9 @@
 // Belongs here: their expiry, renewal and persisted state. Never here: LeaseClock alone.
 // Source: Rules.md L1-L7, L10, L11; Architecture.md, "Invariants", 7.
 
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

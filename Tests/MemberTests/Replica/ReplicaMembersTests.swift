@@ -3,9 +3,9 @@
 // Source: Rules.md K5; Replication.md, "Membership"; Schema.upgrade.
 
 import Raft
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member

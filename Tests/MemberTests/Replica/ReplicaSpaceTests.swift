@@ -3,9 +3,9 @@
 // Source: Docs.docc/Raft.md, "Bounds"; Replication.md, "Log replication and backpressure".
 
 import Raft
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member
@@ -60,7 +60,7 @@ private struct Follower {
     let rig: ReplicaRig
 
     init() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 256 << 10)
         rig = try ReplicaRig(
             disk: disk, identity: Identity(clusterID: 0xc1, memberID: ClusterWorld.id(0)),

@@ -2,9 +2,9 @@
 // Belongs here: one member stepped by hand. Never here: crashes (ReplicaCrashTests), leases and
 // compaction (ReplicaBackgroundTests). Source: Architecture.md, "Invariants", 3, 4 and 11.
 
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Etcd
 @testable import Member
@@ -218,7 +218,7 @@ import TestSupport
 
     @Test("reads: a read index waits for a leader, and completes once there is one")
     func readIndex() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 64 << 10)
         let rig = try ReplicaRig(disk: disk)
         rig.start()
@@ -235,7 +235,7 @@ import TestSupport
         "start: a new store is not read before its tables are there, however the log groups its saves"
     )
     func readableWithTables() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 64 << 10)
         let rig = try ReplicaRig(disk: disk)
         rig.start()
@@ -253,7 +253,7 @@ import TestSupport
 
     @Test("start: lease queries wait for a leader, reads for the first commit")
     func beforeLeadership() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 64 << 10)
         let rig = try ReplicaRig(disk: disk)
         let early = rig.send(.leaseLeases)

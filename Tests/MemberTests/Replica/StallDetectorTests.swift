@@ -3,8 +3,8 @@
 // the cluster (ClusterFaultTests.swift, ClusterDiskTests.swift).
 // Source: Rules.md G9; Replication.md, "Log replication and backpressure".
 
+import SimulationDisk
 import Testing
-import TestSupport
 
 @testable import Calls
 @testable import Etcd

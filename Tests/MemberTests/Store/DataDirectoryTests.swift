@@ -3,9 +3,9 @@
 // Belongs here: DataDirectory.swift alone. Never here: what lies in the directory.
 
 import Glibc
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Member
 
@@ -24,7 +24,7 @@ import TestSupport
 
     @Test("directory: an empty one has no owner, a bootstrapped one names it")
     func bootstrapped() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         #expect(try directory.identity() == nil)
         try directory.setIdentity(Self.identity)
@@ -46,14 +46,14 @@ import TestSupport
         }
         let identity = StoredIdentity(
             Identity(clusterID: .max, memberID: .max), initialMembers: members)
-        let directory = try DataDirectory(path: "data", disk: FaultyDisk())
+        let directory = try DataDirectory(path: "data", disk: SimulatedDisk())
         try directory.setIdentity(identity)
         #expect(try directory.identity() == identity)
     }
 
     @Test("directory: a second process is locked out until the first releases the lock")
     func locked() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         var first: DataDirectory? = try DataDirectory(path: "data", disk: disk)
         #expect(first?.path == "data")
         #expect(throws: StorageError.disk(.locked(path: "data/LOCK"))) {
@@ -69,7 +69,7 @@ import TestSupport
     func bootstrapIsAtomic(survival: Survival) throws {
         for operations in 0..<12 {
             // Given a crash after so many operations
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             try disk.createDirectory("data")
             try disk.syncDirectory(".")
             disk.crash(afterOperation: disk.operations.count + operations)
@@ -93,7 +93,7 @@ import TestSupport
         arguments: [Survival.nothing, .everything, .evens, .odds, .random(seed: 6)])
     func refusalIsKept(survival: Survival) throws {
         for operations in 0..<8 {
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             let directory = try DataDirectory(path: "data", disk: disk)
             try directory.setIdentity(Self.identity)
             disk.crash(afterOperation: disk.operations.count + operations)
@@ -114,7 +114,7 @@ import TestSupport
 
     @Test("directory: bug SU1: the directory's own name survives a power failure")
     func ownNameIsDurable() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try DataDirectory(path: "data", disk: disk).setIdentity(Self.identity)
         let after = try DataDirectory(path: "data", disk: disk.afterCrash(.nothing))
         #expect(try after.identity() == Self.identity)
@@ -124,7 +124,7 @@ import TestSupport
         "directory: parent directories are created, and all of them survive a power failure",
         arguments: ["a/b/data", "/a/b", "data/", "a/data//"])
     func missingParents(path: String) throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try DataDirectory(path: path, disk: disk).setIdentity(Self.identity)
         let after = try DataDirectory(path: path, disk: disk.afterCrash(.nothing))
         #expect(try after.identity() == Self.identity)
@@ -134,7 +134,7 @@ import TestSupport
         "directory: it is accepted if its parent is inaccessible or cannot be synced",
         arguments: [EACCES, EINVAL])
     func closedParent(code: Int32) throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         disk.inject(.failed(code: code), onNext: .syncDirectory)
         let directory = try DataDirectory(path: "data", disk: disk)
         let synced = disk.operations.first { $0.kind == .syncDirectory }
@@ -157,7 +157,7 @@ import TestSupport
             "martlet 1\ncluster 2\nmember 1\n",
         ])
     func corrupt(text: String) throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         disk.plant("data/identity", Array(text.utf8))
         #expect(
@@ -168,7 +168,7 @@ import TestSupport
 
     @Test("directory: a failing disk is reported when it is bootstrapped")
     func failingDisk() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         let directory = try DataDirectory(path: "data", disk: disk)
         disk.inject(.ioError, onNext: .sync)
         #expect(throws: StorageError.self) { try directory.setIdentity(Self.identity) }

@@ -2,9 +2,9 @@
 // Belongs here: LogDirectory.swift through data directories. Never here: the log itself (WAL… of StorageTests).
 
 import Glibc
+import SimulationDisk
 import Storage
 import Testing
-import TestSupport
 
 @testable import Member
 
@@ -15,7 +15,7 @@ import TestSupport
 
     /// A start of the server.
     private func start(
-        _ disk: FaultyDisk, _ path: String = "data", folder: String? = "/wal"
+        _ disk: SimulatedDisk, _ path: String = "data", folder: String? = "/wal"
     ) throws -> DataDirectory {
         let directory = try DataDirectory(path: path, logFolder: folder, disk: disk)
         try directory.log.renew()
@@ -23,7 +23,7 @@ import TestSupport
     }
 
     /// A member that has begun, with its log in a folder of its own, or in the directory.
-    private func member(_ disk: FaultyDisk, folder: String? = "/wal") throws {
+    private func member(_ disk: SimulatedDisk, folder: String? = "/wal") throws {
         let directory = try start(disk, folder: folder)
         try directory.setIdentity(Self.identity)
         disk.plant("\(directory.logPath)/\(Self.segment)", [1])
@@ -31,7 +31,7 @@ import TestSupport
 
     /// The error of a start that must fail.
     private func refusal(
-        _ disk: FaultyDisk, _ path: String = "data", folder: String? = "/wal"
+        _ disk: SimulatedDisk, _ path: String = "data", folder: String? = "/wal"
     ) throws -> String {
         let before = disk.operations.count
         do {
@@ -45,14 +45,14 @@ import TestSupport
         return ""
     }
 
-    private func copy(_ disk: FaultyDisk, _ from: String, to: String) throws {
+    private func copy(_ disk: SimulatedDisk, _ from: String, to: String) throws {
         try disk.createDirectory(to)
         for name in try disk.list(from) {
             disk.plant("\(to)/\(name)", disk.contents("\(from)/\(name)"))
         }
     }
 
-    private func remove(_ disk: FaultyDisk, _ path: String) throws {
+    private func remove(_ disk: SimulatedDisk, _ path: String) throws {
         for name in try disk.list(path) { try disk.remove("\(path)/\(name)") }
         try disk.remove(path)
     }
@@ -61,7 +61,7 @@ import TestSupport
         "separate log: it is created at the flag's path, and found without the flag after power loss"
     )
     func found() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try member(disk)
         #expect(try disk.list("data") == ["identity", "log"])
         #expect(try disk.list(Self.place) == [Self.segment, "owner"])
@@ -77,7 +77,7 @@ import TestSupport
 
     @Test("separate log: without the flag it lies in the data directory, as a directory")
     func within() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try member(disk, folder: nil)
         #expect(try disk.list("data/log") == [Self.segment])
     }
@@ -85,7 +85,7 @@ import TestSupport
     @Test("separate log: an unmounted or empty log disk is reported, and no new log is created")
     func logMissing() throws {
         for isMountPoint in [false, true] {
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             try member(disk)
             try remove(disk, Self.place)
             if !isMountPoint { try disk.remove("/wal") }
@@ -101,7 +101,7 @@ import TestSupport
 
     @Test("separate log: a log without its data directory bootstraps nothing")
     func dataMissing() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try member(disk)
         try remove(disk, "data")
         let reason = try refusal(disk)
@@ -115,7 +115,7 @@ import TestSupport
         "separate log: a copy of the data directory that fell behind is refused, a current one adopts the log"
     )
     func copied() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try member(disk)
         try copy(disk, "data", to: "copy")
         // Moved with everything: it continues, and the one left behind is the old copy
@@ -137,7 +137,7 @@ import TestSupport
 
     @Test("separate log: read-only commands do not take ownership of a member's log")
     func commands() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try member(disk)
         try copy(disk, "data", to: "copy")
         _ = try DataDirectory(path: "copy", disk: disk)
@@ -147,7 +147,7 @@ import TestSupport
     @Test("separate log: an existing log stays in place, and the advice on moving it works")
     func moved() throws {
         for first in [nil, "/wal"] {
-            let disk = FaultyDisk()
+            let disk = SimulatedDisk()
             try member(disk, folder: first)
             let old = first == nil ? "data/log" : Self.place
             var stayed: DataDirectory? = try start(disk, folder: "/new")
@@ -171,7 +171,7 @@ import TestSupport
 
     @Test("separate log: if two logs exist, neither is chosen")
     func twoLogs() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try member(disk, folder: nil)
         for path in ["/wal", Self.place] { try disk.createDirectory(path) }
         disk.plant("\(Self.place)/\(Self.segment)", [2])
@@ -183,7 +183,7 @@ import TestSupport
 
     @Test("separate log: a failed start does not fix the log's location")
     func corrected() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         #expect(try start(disk, folder: nil).logPath == "data/log")
         #expect(try start(disk, folder: "/wrong").logPath == "/wrong/martlet-log")
         try member(disk)
@@ -198,7 +198,7 @@ import TestSupport
             var count = 0
             var isWhole = false
             while !isWhole {
-                let disk = FaultyDisk()
+                let disk = SimulatedDisk()
                 if hasBegun { try member(disk) }
                 disk.crash(afterOperation: disk.operations.count + count)
                 do {
@@ -217,7 +217,7 @@ import TestSupport
 
     @Test("separate log: a full disk keeps no member from starting")
     func full() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try member(disk)
         disk.setCapacity(disk.usedBytes)
         #expect(try start(disk).logPath == Self.place)
@@ -234,7 +234,7 @@ import TestSupport
             "martlet log 1\nmark 1\nwith /a",
         ])
     func corrupt(text: String) throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try member(disk)
         disk.plant("data/log", Array(text.utf8))
         #expect(
@@ -251,7 +251,7 @@ import TestSupport
 
     @Test("separate log: a restore puts it there, also after one that was interrupted")
     func restored() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         for _ in 0..<2 {
             let directory = try DataDirectory(unfinished: "data", logFolder: "/wal", disk: disk)
             #expect(try disk.list(directory.logPath) == ["owner"])

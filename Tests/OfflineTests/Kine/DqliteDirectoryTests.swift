@@ -1,8 +1,8 @@
 // DqliteDirectoryTests.swift: which database a storage directory of k8s-dqlite has, whole and corrupted.
 // Belongs here: snapshots, segments, what a crash or a bad disk leaves. Never here: rows (KineRowsTests.swift).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Offline

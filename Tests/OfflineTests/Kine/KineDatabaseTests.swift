@@ -2,8 +2,8 @@
 // Belongs here: what lies on the disk. Never here: rows (KineRowsTests.swift), dqlite's directory.
 
 import Foundation
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Offline

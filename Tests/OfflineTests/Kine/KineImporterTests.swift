@@ -1,8 +1,8 @@
 // KineImporterTests.swift: what a store has that was made of k8s-dqlite's keys.
 // Belongs here: the tables. Never here: sources (KineDatabaseTests.swift, DqliteDirectoryTests.swift).
 
+import SimulationDisk
 import Storage
-import TestSupport
 import Testing
 
 @testable import Member
@@ -21,7 +21,7 @@ import Testing
                 KineTable.make("/c", "1", lease: 15), KineTable.delete("/c", made: 5, previous: 5),
             ])
         let source = try #require(try folder.open())
-        let builder = try StoreBuilder(path: "data", disk: FaultyDisk(), segmentBytes: 64 << 10)
+        let builder = try StoreBuilder(path: "data", disk: SimulatedDisk(), segmentBytes: 64 << 10)
         let importer = KineImporter(source.content, into: builder, keepsHistory: keepsHistory)
         return (builder, try importer.run())
     }
@@ -50,7 +50,7 @@ import Testing
         let folder = try KineFolder()
         try folder.make("state.db", [KineTable.create, KineTable.make("/a", "2")])
         let source = try #require(try folder.open())
-        let builder = try StoreBuilder(path: "data", disk: FaultyDisk(), segmentBytes: 64 << 10)
+        let builder = try StoreBuilder(path: "data", disk: SimulatedDisk(), segmentBytes: 64 << 10)
         let importer = KineImporter(source.content, into: Spoiling(builder), keepsHistory: false)
         #expect(throws: CommandError.self) { try importer.run() }
     }

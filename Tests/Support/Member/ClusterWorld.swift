@@ -3,8 +3,8 @@
 // What members send passes the codec that real connections use.
 
 import Raft
+import SimulationDisk
 import Storage
-import TestSupport
 
 @testable import Etcd
 @testable import Member
@@ -18,7 +18,7 @@ final class ClusterWorld {
     }
 
     private(set) var rigs: [ReplicaRig?]
-    private var disks: [FaultyDisk]
+    private var disks: [SimulatedDisk]
     private(set) var now: UInt64 = 1000
     /// Links that drop all messages.
     var cuts: Set<Link> = []
@@ -49,7 +49,7 @@ final class ClusterWorld {
     ///   - stored: the disks of the members, if they have data already.
     ///   - ids: their IDs, if a member has been replaced.
     init(
-        _ count: Int, stored: [FaultyDisk] = [], ids: [UInt64]? = nil, clusterID: UInt64 = 0xc1,
+        _ count: Int, stored: [SimulatedDisk] = [], ids: [UInt64]? = nil, clusterID: UInt64 = 0xc1,
         segmentBytes: Int = Storage.LogLimits.segmentBytes,
         _ adjust: @escaping (inout ReplicaSettings) -> Void = { _ in }
     ) throws {
@@ -62,7 +62,7 @@ final class ClusterWorld {
     }
 
     private func addDisk() throws {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try ReplicaRig.prepareLog(disk, segmentBytes: 256 << 10)
         disks.append(disk)
     }
@@ -142,7 +142,7 @@ final class ClusterWorld {
     }
 
     /// A member's disk.
-    func disk(of place: Int) -> FaultyDisk { disks[place] }
+    func disk(of place: Int) -> SimulatedDisk { disks[place] }
 
     /// Cuts a member off in both directions, or joins it again.
     func isolate(_ place: Int, _ isCut: Bool = true) {

@@ -3,7 +3,7 @@
 // The caller stands in for the threads: turns, saves and checkpoints come when a test asks for them.
 
 import Raft
-import TestSupport
+import SimulationDisk
 
 @testable import Calls
 @testable import Etcd
@@ -47,7 +47,7 @@ final class ReplicaRig {
     static let identity = Identity(clusterID: 0xc1, memberID: 0xa1)
     static let directory = "data"
 
-    let disk: FaultyDisk
+    let disk: SimulatedDisk
     let store: OpenedStore
     let member: HostedMember
     let output: RecordedOutput
@@ -68,7 +68,7 @@ final class ReplicaRig {
     ///   - retainedBytes: about as much of the log stays behind checkpoints.
     ///   - options: of the page store.
     init(
-        disk: FaultyDisk, now: UInt64 = 1000, seed: UInt64 = 7,
+        disk: SimulatedDisk, now: UInt64 = 1000, seed: UInt64 = 7,
         identity: Identity = ReplicaRig.identity, initialMembers: [MemberRow]? = nil,
         segmentBytes: Int = Storage.LogLimits.segmentBytes, retainedBytes: Int = 0,
         options: PageStoreOptions = PageStoreOptions(),
@@ -103,7 +103,7 @@ final class ReplicaRig {
     static func started(
         segmentBytes: Int = 256 << 10, _ adjust: (inout ReplicaSettings) -> Void = { _ in }
     ) throws -> ReplicaRig {
-        let disk = FaultyDisk()
+        let disk = SimulatedDisk()
         try prepareLog(disk, segmentBytes: segmentBytes)
         let rig = try ReplicaRig(disk: disk, adjust)
         rig.start()
@@ -122,7 +122,7 @@ final class ReplicaRig {
     }
 
     /// Makes a log whose first segment is small: those of the usual size make a crash slow to try.
-    static func prepareLog(_ disk: FaultyDisk, segmentBytes: Int) throws {
+    static func prepareLog(_ disk: SimulatedDisk, segmentBytes: Int) throws {
         try disk.createDirectory(directory)
         try disk.syncDirectory(".")
         let (log, _) = try LogStore.open(
