@@ -310,22 +310,17 @@ upgrade later-etcd: build
 	Tests/Conformance/tools.sh --etcd
 	$(PYTEST) --target $@ -s
 
-# The unit tests that can search more than the gate lets them, without the other modules' tests.
-MODELS := $(subst .build-unit,.build-models,$(UNIT))
-models-build: setup
-	MARTLET_UNIT=1 MARTLET_MODULES=Backup,Raft,Standby swift build --build-tests --scratch-path .build-models $(UNIT_FLAGS)
-
 explore: STATES = 500000
-explore: models-build
-	MARTLET_EXPLORE_STATES=$(STATES) $(MODELS) --filter ExplorationTests/deep
+explore: unit-build
+	MARTLET_EXPLORE_STATES=$(STATES) $(UNIT) --filter ExplorationTests/deep
 
 archive-model: SEEDS = 1..1000
-archive-model: models-build
-	MARTLET_SEEDS=$(SEEDS) $(MODELS) --filter OperatorModelTests
+archive-model: unit-build
+	MARTLET_SEEDS=$(SEEDS) $(UNIT) --filter OperatorModelTests
 
 standby-sim: SEEDS = 1..200
-standby-sim: models-build
-	MARTLET_SEEDS=$(SEEDS) $(MODELS) --filter StandbySimulationTests
+standby-sim: unit-build
+	MARTLET_SEEDS=$(SEEDS) $(UNIT) --filter StandbySimulationTests
 
 recovery: build
 	Tests/Conformance/tools.sh

@@ -380,9 +380,11 @@ if let modules = Context.environment["MARTLET_MODULES"] {
     package.products = []
     package.targets.removeAll { !kept.contains($0.name) }
 
-    // The disk of the tests copies whole log segments byte by byte unless it is optimized, and it rarely changes.
-    let disk = package.targets.first { $0.name == "SimulationDisk" }
-    disk?.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
+    // These rarely change. Unoptimized, the disk copies log segments byte by byte, and Raft's search takes minutes.
+    for target in package.targets where ["SimulationDisk", "RaftTestSupport"].contains(target.name)
+    {
+        target.swiftSettings?.append(.unsafeFlags(["-O", "-assert-config", "Debug"]))
+    }
 }
 
 // `make races` leaves out the programs and tests that have only one thread.
