@@ -45,10 +45,10 @@ PARTS = [
     Part("build", "make testbed"),
     Part("go-tools", "make go-tools"),
 
+    background("unit-build"),
     older("previous-release", PREVIOUS, "image"),
     older("first-release", FIRST, "build"),
     background("sim-build"),
-    background("unit-build"),
     background("races-build"),
     background("fuzz-build"),
     background("arm64-build", "", ("tools",), amd64),
