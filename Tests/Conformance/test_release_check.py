@@ -16,7 +16,7 @@ from cluster import wait_until
 
 pytestmark = pytest.mark.martlet
 ROOT = Path(__file__).resolve().parents[2]
-ENVIRONMENT = {**os.environ, "PYTHONPATH": str(ROOT / "Tools")}
+ENVIRONMENT = {**os.environ, "SEED": "7", "PYTHONPATH": str(ROOT / "Tools")}
 # Targets that check nothing, that are stages of `make test`, or that a part runs by another name.
 NO_PART = """help setup setup-python build run cluster format clean release-check test-module test-file
     test lint unit unit-run conformance conformance-ready conformance-parallel conformance-timed
@@ -51,7 +51,7 @@ def outcome(process):
 
 
 def test_it_resumes_after_a_failure_and_forgets_results_of_other_sources(start, tmp_path):
-    parts = "Part('a', 'echo >>out/runs'), Part('b', 'test -e out/fixed'), Part('c', 'true', ('b',))"
+    parts = "Part('a', 'echo ${SEED:-} >>out/runs'), Part('b', 'test -e out/fixed'), Part('c', 'true', ('b',))"
     assert outcome(start(parts)) == (
         1, {"a": "passed", "b": "FAILED see out/logs/b.log", "c": "not run it needs the part b"})
     (tmp_path / "out/fixed").touch()

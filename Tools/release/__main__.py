@@ -36,7 +36,8 @@ def main(arguments: list[str], parts: list[Part], folder: Path) -> int:
         parser.error("no part is left to run")
 
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, signal.default_int_handler)
+        if (number, signal.getsignal(number)) != (signal.SIGHUP, signal.SIG_IGN):  # nohup
+            signal.signal(number, signal.default_int_handler)
     results = Results(folder)
     needed = set(chosen)
     for part in reversed(parts):

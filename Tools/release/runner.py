@@ -19,6 +19,10 @@ from .results import FAILED, NOT_RUN, PASSED, Result, Results, current_sources
 
 # A line of pytest's summary. A test about a feature that the older release lacks, or already has, does not apply to it.
 SKIPPED = re.compile(r"^SKIPPED \[\d+\] \S+ (?!the (?:older|first) release )(.*)$", re.MULTILINE)
+# Parts inherit only what locates programs, caches and mirrors. FLAGS, SEED or MARTLET_BIN would change what they test.
+INHERITED = re.compile(
+    r"PATH|HOME|USER|LOGNAME|LANG|TMPDIR|LD_LIBRARY_PATH|NODE_DIR|ETCD_3_[67]|MARTLET_(TOOLS|CROSS)|"
+    r"(LC|XDG|GIT|SSL|PIP|PYENV|CONDA|MAMBA|SWIFT(LY|PM)|PEER)_\w+|\w+_(MIRROR|CA_BUNDLE|PROXY|proxy)")
 
 
 class Lane(enum.Enum):
@@ -44,8 +48,7 @@ class Job:
         self.seconds_max = 10_800 if part.lane is Lane.BACKGROUND else 3600
         results[part.name] = Result(NOT_RUN, results.sources, reason="interrupted")
         print(f"{part.name}: {part.command}", flush=True)
-        # Variables on the command line of `make release-check` would override those of every other target.
-        environment = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "MAKELEVEL")}
+        environment = {name: value for name, value in os.environ.items() if INHERITED.fullmatch(name)}
         environment |= {"PYTEST_ADDOPTS": "-rfEs", "PYTHONUNBUFFERED": "1"}
         priority = ["chrt", "--idle", "0"] if part.lane is Lane.BACKGROUND else []
         with results.log(part.name).open("w") as log:
@@ -115,5 +118,7 @@ def run(parts: list[Part], results: Results) -> None:
                     jobs.remove(job)
                     record(job.part, result)
     finally:
+        # Another Ctrl-C must not leave a part running.
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
         for job in jobs:
             job.stop()
