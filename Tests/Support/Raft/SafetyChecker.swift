@@ -5,6 +5,8 @@
 import Raft
 
 /// Watches every step of every member, and collects what is wrong.
+///
+/// Of the other members it may read only their logs on disk and their state machines (StateSpace.swift).
 struct SafetyChecker: Equatable {
     private struct Known: Equatable {
         var entry: Entry

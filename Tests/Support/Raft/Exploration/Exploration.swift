@@ -20,6 +20,10 @@ enum Exploration {
         for scenario in Scenario.all {
             let search = Search(scenario, within: scenario.bounds + extra)
             while !search.isComplete, search.stateCount < statesMax { deepen(search) }
+            // More faults leave less depth.
+            precondition(
+                search.space.hasReachedGoal || extra != Bounds(),
+                "\(scenario.name): no state reaches the goal")
             let bounds = search.bounds
             write(
                 "| \(scenario.name) | \(bounds.timeouts) | \(bounds.crashes) | \(bounds.duplicates) "

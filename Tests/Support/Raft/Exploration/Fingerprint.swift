@@ -124,7 +124,7 @@ struct Packed<Element: FixedWidthInteger & BitwiseCopyable>: Hashable {
 struct ValueTable<Value> {
     private let fingerprinter = Fingerprinter()
     private var numbers: [Packed<UInt8>: UInt32] = [:]
-    private var values: [Value] = []
+    private(set) var values: [Value] = []
 
     subscript(number: UInt32) -> Value { values[Int(number)] }
 

@@ -22,6 +22,8 @@ struct Scenario {
     /// Up to eight commands for one member, each of which may run once, at any time.
     var requests: [String] = []
     var bounds: Bounds
+    /// What some state must show, so that the bounds are known to reach the subject of the scenario.
+    var goal: @Sendable (SafetyChecker) -> Bool
 
     var commands: [String] {
         script.split { $0 == ";" || $0 == "\n" }.map { String($0.drop { $0 == " " }) }
@@ -32,7 +34,7 @@ struct Scenario {
     static let all = [
         Scenario(
             name: "election", script: "\(eager); campaign 1",
-            bounds: Bounds(timeouts: 1, crashes: 1)),
+            bounds: Bounds(timeouts: 1, crashes: 1), goal: { $0.leaderCount == 2 }),
         // Both followers suspect a leader that is alive and has an entry in flight.
         Scenario(
             name: "fast failover",
@@ -40,7 +42,7 @@ struct Scenario {
                 cluster 1 2 3 timeout=4 suspicion=3; campaign 1; settle
                 tick 2 2; tick 3 2; drop; timeout 2; timeout 3; drop 2 1; drop 3 1; propose 1 a
                 """,
-            bounds: Bounds(timeouts: 1)),
+            bounds: Bounds(timeouts: 1), goal: { $0.leaderCount == 2 }),
         // As in figure 8 of the Raft paper: 1 leads term 3 with an entry of term 1, and 3 has two of term 2.
         Scenario(
             name: "divergent logs",
@@ -49,21 +51,22 @@ struct Scenario {
                 campaign 3; save 3; deliver; save 1; save 2; deliver; propose 3 b; save 3; drop
                 campaign 1; save 1; deliver; save 2; save 3; deliver; save 1
                 """,
-            bounds: Bounds(timeouts: 1, crashes: 1)),
+            bounds: Bounds(timeouts: 1, crashes: 1), goal: { $0.agreedCount == 3 }),
         Scenario(
             name: "membership change", script: "\(eager); campaign 1; settle",
             requests: ["change 1 voters=1,2", "change 1 voters=1", "propose 1 a"],
-            bounds: Bounds(timeouts: 1)),
+            bounds: Bounds(timeouts: 1), goal: { $0.membership.changeCount == 2 }),
         Scenario(
             name: "swap of a spare", script: "\(eager) learners=4; campaign 1; settle",
             requests: ["change 1 voters=1,2,4 learners=3", "leave 1"],
-            bounds: Bounds(timeouts: 1)),
+            bounds: Bounds(timeouts: 1), goal: { $0.membership.changeCount == 2 }),
         Scenario(
             name: "transfer", script: "cluster 1 2 3 timeout=2; campaign 1; settle; propose 1 a",
-            requests: ["transfer 1 2"], bounds: Bounds(timeouts: 1, crashes: 1)),
+            requests: ["transfer 1 2"], bounds: Bounds(timeouts: 1, crashes: 1),
+            goal: { $0.leaderCount == 2 }),
         Scenario(
             name: "read", script: "\(eager); campaign 1; settle; read 1 1; campaign 2; save 2",
-            requests: ["read 1 2", "read 3 3"], bounds: Bounds()),
+            requests: ["read 1 2", "read 3 3"], bounds: Bounds(), goal: { $0.readsServed == 2 }),
         // Member 3 is offered a snapshot, and the append that it has missed may still arrive.
         Scenario(
             name: "snapshot",
@@ -72,6 +75,7 @@ struct Scenario {
                 propose 1 a; save 1; deliver 1 2; save 2; deliver 2 1; apply 1; compact 1 2; disconnect 1 3; timeout 1
                 receive 1>3 t1 heartbeat commit=0 round=1; deliver 3 1; drop 1 2; propose 1 b; save 1
                 """,
-            requests: ["install 3 1"], bounds: Bounds(timeouts: 1, crashes: 1)),
+            requests: ["install 3 1"], bounds: Bounds(timeouts: 1, crashes: 1),
+            goal: { $0.installCount == 1 }),
     ]
 }

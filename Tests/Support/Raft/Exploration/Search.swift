@@ -4,7 +4,7 @@
 final class Search {
     let scenario: Scenario
     let bounds: Bounds
-    private let space: StateSpace
+    let space: StateSpace
     private var seen: Set<StateSpace.State>
     /// The states that `depth` events reach and no fewer, each with its position in `origins`.
     private var frontier: [(state: StateSpace.State, number: UInt32)]

@@ -81,6 +81,8 @@ final class StateSpace {
             checker: checkers.number(of: checker(of: start)), remaining: bounds)
     }
 
+    var hasReachedGoal: Bool { checkers.values.contains(where: scenario.goal) }
+
     func violations(in state: State) -> [String] { checkers[state.checker].violations }
 
     func events(in state: State) -> [Event] {
