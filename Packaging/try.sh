@@ -116,7 +116,7 @@ try_member() { # the files of "martlet init", copied before the package is insta
 }
 
 try_others() { # the archive and the image; etcdctl is there, and the port is free
-  cp "$PACKAGES"/martlet-*-linux-*.tar.gz "$WORK/machine/root"
+  cp "$(ls -t "$PACKAGES"/martlet-*-linux-*.tar.gz | sed -n 1p)" "$WORK/machine/root"
   on_it sh -c 'tar -xf martlet-*-linux-*.tar.gz; mv martlet-*/ /opt/martlet'
   on_it systemd-run --quiet --unit=archive -p Type=notify /opt/martlet/martlet --data-dir=/tmp/archive
   sees OK etcdctl put greeting hello
@@ -124,7 +124,7 @@ try_others() { # the archive and the image; etcdctl is there, and the port is fr
   passed 'started the server from the tarball'
 
   local archive config settings start health inside
-  archive=oci-archive:$(echo "$PACKAGES"/martlet-*-image-*.tar)
+  archive=oci-archive:$(ls -t "$PACKAGES"/martlet-*-image-*.tar | sed -n 1p)
   skopeo copy --quiet "$archive" "oci:$WORK/layout:it"
   umoci unpack --image "$WORK/layout:it" "$WORK/machine/opt/image"
   rm -r "$WORK/layout"
