@@ -150,7 +150,8 @@ help:
 install = echo 'installing $(1)'; \
     sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; \
     $$sudo apt-get -qq update; \
-    DEBIAN_FRONTEND=noninteractive $$sudo apt-get -qq install -y --no-install-recommends $(1) >/dev/null
+    DEBIAN_FRONTEND=noninteractive $$sudo apt-get -qq -o DPkg::Lock::Timeout=600 install -y \
+    --no-install-recommends $(1) >/dev/null
 
 # Installs only what pkg-config cannot find, so a prepared machine needs no network and no root.
 setup:

@@ -15,7 +15,8 @@ needs() { # COMMAND PACKAGE: installs a package of Debian if a command is missin
   ! command -v "$1" >/dev/null || return 0
   local sudo=; [ "$(id -u)" = 0 ] || sudo=sudo
   $sudo apt-get -qq update
-  DEBIAN_FRONTEND=noninteractive $sudo apt-get -qq install -y --no-install-recommends "$2" >/dev/null
+  DEBIAN_FRONTEND=noninteractive $sudo apt-get -qq -o DPkg::Lock::Timeout=600 install -y \
+    --no-install-recommends "$2" >/dev/null
 }
 
 architecture() { # PROGRAM: what it was built for, from its ELF header; Debian and OCI use the same names

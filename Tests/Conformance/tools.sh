@@ -43,7 +43,8 @@ if [ ${#missing[@]} -gt 0 ]; then
   say "installing ${missing[*]}"
   SUDO=; [ "$(id -u)" = 0 ] || SUDO=sudo
   $SUDO apt-get -qq update
-  DEBIAN_FRONTEND=noninteractive $SUDO apt-get -qq install -y --no-install-recommends "${missing[@]}" >/dev/null
+  DEBIAN_FRONTEND=noninteractive $SUDO apt-get -qq -o DPkg::Lock::Timeout=600 install -y \
+    --no-install-recommends "${missing[@]}" >/dev/null
 fi
 
 # ---- etcdctl of two suites ----------------------------------------------------------------------
