@@ -146,12 +146,12 @@ help:
 	@echo '  make steady          check that an hour of steady load on three members causes no election'
 	@echo '                       (STEADY="-t 60" for one minute)'
 
-# $(call install,PACKAGES)
+# $(call install,PACKAGES); an upgrade of headers that are already installed would make every build start over.
 install = echo 'installing $(1)'; \
     sudo=; [ "$$(id -u)" = 0 ] || sudo=sudo; \
     $$sudo apt-get -qq update; \
     DEBIAN_FRONTEND=noninteractive $$sudo apt-get -qq -o DPkg::Lock::Timeout=600 install -y \
-    --no-install-recommends $(1) >/dev/null
+    --no-install-recommends --no-upgrade $(1) >/dev/null
 
 # Installs only what pkg-config cannot find, so a prepared machine needs no network and no root.
 setup:

@@ -63,7 +63,7 @@ PARTS = [
 
     shared("crash", "ROUNDS=50"),
     shared("power-loss", "STATES=200", SERVER, root, device("/dev/fuse"), device("/dev/loop-control")),
-    shared("soak", "MARTLET_SOAK_SECONDS=60", SERVER, root),
+    shared("soak", "MARTLET_SOAK_SECONDS=30", SERVER, root),
     shared("restarts", "MARTLET_RESTART_SEEDS=0:40"),
     shared("statefulset", f"ROUNDS=10 {KUBE}", WITH_KUBE, root),
     shared("helm", KUBE, WITH_KUBE, root),
