@@ -206,7 +206,8 @@ class KubernetesSet(StatefulSet):
 
     def evict(self, number: int) -> None:
         machine = f"machine-{self.pods[number].place.node}"
-        self.api.kubectl("drain", machine, f"--pod-selector=app.kubernetes.io/instance={self.name}")
+        self.api.kubectl("drain", machine, "--delete-emptydir-data",
+                         f"--pod-selector=app.kubernetes.io/instance={self.name}")
         self.api.kubectl("uncordon", machine)
 
     def close(self) -> None:
