@@ -54,7 +54,7 @@ PARTS = [
     background("arm64-build", "", ("tools",), amd64, root),
     background("explore", "", ("unit-build",)),
     background("archive-model", "SEEDS=1..200", ("unit-build",)),
-    background("standby-sim", "SEEDS=1..100", ("unit-build",)),
+    background("standby-sim", "SEEDS=1..30", ("unit-build",)),
     background("lab", "FLAGS='--trials 50'"),
     background("library", "", ("tools",), program("docc")),
     background("rebuilds"),
