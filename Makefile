@@ -327,6 +327,8 @@ recovery: build
 	Tests/Conformance/tools.sh
 	$(PYTEST) --target $@ -s
 
+# The rollback keeps eight copies of 1 GB, which do not fit the file system in memory of as_root.sh.
+forwarding: export TMPDIR ?= /var/tmp
 forwarding helm quota-kubernetes: build
 	Tests/Conformance/tools.sh --etcd
 	$(PYTEST) --target $@ -s
