@@ -272,7 +272,7 @@ soak: build
 	$(PYTEST) --target $@ -s
 
 GO_CLIENTS = $(or $(PEER_PREFIX),$(HOME)/.cache/etcd-peer)/bin/availability-clients
-$(GO_CLIENTS): Tests/Conformance/availability/clients.go
+$(GO_CLIENTS): Tests/Conformance/availability/clients.go $(wildcard Benchmarks/*/*.go)
 	Benchmarks/setup.sh
 
 go-tools: $(GO_CLIENTS)
