@@ -14,6 +14,8 @@ final class LockChecker: Checker {
         /// When a write was first refused after the loss; the program may still repeat it without its condition.
         var fencedAt: Moment?
         var isJudged = false
+        /// Whether the program has queued for the same lock with another key, and not renewed this key's lease since.
+        var isAbandoned = false
         /// The keys that the program has read since it asked for the lock.
         var readKeys: Set<Bytes> = []
 
@@ -99,6 +101,7 @@ final class LockChecker: Checker {
     func ended(_ lease: Int64, at revision: Int64) {
         for lock in locks where lock.name.lease == lease {
             lock.loss = lock.loss ?? (.now, revision)
+            if lock.isAbandoned { lock.isJudged = true }
         }
     }
 
@@ -126,6 +129,10 @@ final class LockChecker: Checker {
         case (.request(_, let message), .leaseRevoke):
             let id = LeaseRevokeRequest(valid: message)?.id
             release { $0.lease == id }
+        case (.request(let call, _), .leaseKeepAlive):
+            for lock in locks where call.leases.contains(lock.name.lease) {
+                lock.isAbandoned = false
+            }
         case (.response(_, let message), .leaseKeepAlive):
             if let response = ReceivedLeaseResponse(valid: message), response.ttl <= 0 {
                 ended(response.id, at: response.revision)
@@ -140,6 +147,11 @@ final class LockChecker: Checker {
     private func campaigned(in call: Call) {
         let lost = locks(of: call).filter { $0.loss != nil }.map { $0.name.key }
         release { lost.contains($0.key) }
+        if let name = call.lock, name.queue != nil {
+            for lock in locks(of: call) where lock.name.queue == name.queue {
+                lock.isAbandoned = lock.name.key != name.key
+            }
+        }
         if givenUp.take() != nil { journal.pass(.writeWithoutLock) }
     }
 

@@ -67,6 +67,12 @@ def test_a_lease_that_the_client_has_given_up_needs_no_renewal(tmp_path):
     assert (done.returncode, rules(done)) == (0, []), done.stderr
 
 
+def test_a_lock_that_the_client_has_abandoned_needs_no_reaction(tmp_path):
+    faults = scenario(tmp_path, "fault drop after write 3\nfault expire after write 4 optional\n")
+    done = run(faults, "--stop", sys.executable, CLIENTS, "holder")
+    assert (done.returncode, rules(done)) == (0, []), done.stderr
+
+
 def test_every_rule_has_a_sample_and_is_on_the_page():
     source = (REPOSITORY / "Testbed/Checks/Rule.swift").read_text()
     named = {line.split('"')[1] for line in source.splitlines() if line.startswith("    case ")}
