@@ -86,6 +86,9 @@ final class StandbySimulation: StandbyHost {
         for _ in 0..<100 { tick() }
     }
 
+    /// Releases the parts that retain their host, so that the run's memory is freed.
+    func end() { (follower, scouts, clients) = (nil, [:], nil) }
+
     func random(_ count: Int) -> Int { Int(generator.next() % UInt64(count)) }
 
     func require(_ isTrue: Bool, _ text: @autoclosure () -> String) throws {

@@ -24,6 +24,7 @@ import Testing
         -> Summary
     {
         let simulation = try StandbySimulation(seed: seed)
+        defer { simulation.end() }
         do {
             try scenario(simulation)
         } catch {
