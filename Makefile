@@ -24,12 +24,12 @@ RELEASE := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization 
     -Xswiftc -enforce-exclusivity=unchecked
 # A target may import only what it declares.
 IMPORTS := --explicit-target-dependency-import-check error
+# For the tests' builds: backtraces need only line tables, and LLVM's IR verification is skipped to save time.
+LINE_TABLES := $(addprefix -Xswiftc ,-gline-tables-only -Xfrontend -disable-llvm-verify)
 # The tests' builds compile whole modules. A build by files does not recompile a file when a type grows that the file
-# never names, but that is stored in a type which it uses (`make rebuilds`). Backtraces need only line tables, and
-# LLVM's IR verification is skipped to save time.
+# never names, but that is stored in a type which it uses (`make rebuilds`).
 WHOLE_MODULES := $(addprefix -Xswiftc ,-DSIMULATION \
-    -whole-module-optimization -disable-batch-mode -num-threads 2 -no-emit-module-separately-wmo \
-    -gline-tables-only -Xfrontend -disable-llvm-verify)
+    -whole-module-optimization -disable-batch-mode -num-threads 2 -no-emit-module-separately-wmo) $(LINE_TABLES)
 UNIT_FLAGS := $(IMPORTS) $(WHOLE_MODULES) -Xswiftc -index-ignore-system-modules
 # `make test-module` and `make test-file` share one unoptimized build, which recompiles only the affected modules.
 INCREMENTAL := --scratch-path .build-dev --disable-index-store $(WHOLE_MODULES)
@@ -59,7 +59,7 @@ EXPERIMENT ?= Lab/Experiments/figure16.txt
 # Worlds are single-threaded, so reference counting is nonatomic, and calls into the Swift runtime are direct.
 # Runtime exclusivity checks are off, unlike in the tests' debug builds; EXCLUSIVITY=checked turns them on.
 EXCLUSIVITY ?= unchecked
-SIM_FLAGS := $(RELEASE) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
+SIM_FLAGS := $(RELEASE) $(LINE_TABLES) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
     -Xswiftc -Xfrontend -Xswiftc -assume-single-threaded \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
@@ -355,7 +355,7 @@ testbed-seeds: testbed
 
 # Rebuilds the server with coverage, which is too slow for `make test`; there, FuzzTests run fixed inputs instead.
 fuzz-build: setup
-	MARTLET_FUZZ=1 swift build -c release --scratch-path .build-fuzz
+	MARTLET_FUZZ=1 swift build -c release $(LINE_TABLES) --scratch-path .build-fuzz
 
 fuzz: fuzz-build
 	Fuzz/run.sh $(SECONDS_PER_TARGET)

@@ -17,7 +17,7 @@ let simulated: [Target.Dependency] = [
 ]
 
 let fuzzed: [Target.Dependency] = [
-    "Server", "MemberTestSupport",
+    "Backup", "Transport", "MemberTestSupport",
     .product(name: "NIOCore", package: "swift-nio"),
     .product(name: "NIOEmbedded", package: "swift-nio"),
 ]
@@ -311,31 +311,35 @@ package.targets += [
     .testTarget(name: "TidyTests", swiftSettings: strict),
 ]
 
+func dependencies(of name: String, among targets: [Target]) -> [String] {
+    (targets.first { $0.name == name }?.dependencies ?? []).compactMap {
+        if case .byNameItem(let name, _) = $0 { name } else { nil }
+    }
+}
+
 // SwiftPM recompiles a module only when a direct dependency has changed, although its code also contains the sizes and
 // offsets of indirect dependencies' types. Every indirect dependency is therefore made a direct one.
 for target in package.targets {
-    func names(_ target: Target?) -> [String] {
-        (target?.dependencies ?? []).compactMap {
-            if case .byNameItem(let name, _) = $0 { name } else { nil }
-        }
-    }
-    var pending = names(target)
+    var pending = dependencies(of: target.name, among: package.targets)
     while let name = pending.popLast() {
-        let indirect = names(package.targets.first { $0.name == name })
-        let missing = indirect.filter { !names(target).contains($0) }
+        let known = dependencies(of: target.name, among: package.targets)
+        let missing = dependencies(of: name, among: package.targets).filter { !known.contains($0) }
         target.dependencies += missing.map { .byName(name: $0) }
         pending += missing
     }
 }
 
+/// Removes everything that these targets do not need.
+func keepOnly(_ names: [String], in package: Package) {
+    let kept = names + names.flatMap { dependencies(of: $0, among: package.targets) }
+    package.products = []
+    package.targets.removeAll { !kept.contains($0.name) }
+}
+
 // `make fuzz` builds the fuzzers and nothing else: the same modules, but with coverage for libFuzzer.
 if Context.environment["MARTLET_FUZZ"] != nil {
     let coverage = "-sanitize=fuzzer"
-    package.products = []
-    package.targets.removeAll {
-        [.test, .executable].contains($0.type)
-            || ["Simulation", "SimulationCommand"].contains($0.name)
-    }
+    keepOnly(dependencies(of: "FuzzTests", among: package.targets), in: package)
     package.targets.append(
         .executableTarget(
             name: "fuzz", dependencies: fuzzed, path: "Fuzz",
@@ -370,15 +374,7 @@ if let index = Context.environment["MARTLET_TEST_INDEX"] {
 // SwiftPM builds all test targets, whatever the filter. MARTLET_MODULES=Raft,Storage keeps only the tests of these
 // modules, and the targets that they need.
 if let modules = Context.environment["MARTLET_MODULES"] {
-    var pending = modules.split(separator: ",").map { "\($0)Tests" }
-    var kept = Set<String>()
-    while let name = pending.popLast() {
-        guard kept.insert(name).inserted else { continue }
-        let dependencies = package.targets.first { $0.name == name }?.dependencies ?? []
-        for case .byNameItem(let dependency, _) in dependencies { pending.append(dependency) }
-    }
-    package.products = []
-    package.targets.removeAll { !kept.contains($0.name) }
+    keepOnly(modules.split(separator: ",").map { "\($0)Tests" }, in: package)
 
     // These rarely change. Unoptimized, the disk copies log segments byte by byte, and Raft's search takes minutes.
     for target in package.targets where ["SimulationDisk", "RaftTestSupport"].contains(target.name)
@@ -389,11 +385,5 @@ if let modules = Context.environment["MARTLET_MODULES"] {
 
 // `make races` leaves out the programs and tests that have only one thread.
 if Context.environment["MARTLET_UNIT"] == "races" {
-    let omitted = [
-        "Simulation", "SimulationCommand", "SimulationShared", "SimulationTests", "martlet-sim",
-        "lock-example", "Lab", "LabTests", "martlet-lab", "martlet-testbed", "RaftTests",
-        "RaftTestSupport", "FuzzTests", "TidyTests",
-    ]
-    package.products = []
-    package.targets.removeAll { omitted.contains($0.name) }
+    keepOnly(["martlet", "ServerTests", "StorageTests", "TransportTests"], in: package)
 }
