@@ -14,12 +14,18 @@ final class LockChecker: Checker {
         /// When a write was first refused after the loss; the program may still repeat it without its condition.
         var fencedAt: Moment?
         var isJudged = false
-        /// Whether the program has queued for the same lock with another key, and not renewed this key's lease since.
-        var isAbandoned = false
+        /// When the program last renewed the lease, or compared the key.
+        var usedAt = Moment.now
         /// The keys that the program has read since it asked for the lock.
         var readKeys: Set<Bytes> = []
 
         init(_ name: LockKey, _ client: Client) { (self.name, self.client) = (name, client) }
+
+        /// Whether the program had given up a lost key, and queued for the same lock with this one.
+        func replaces(_ lost: Lock) -> Bool {
+            loss == nil && lost.loss != nil && name.queue != nil && name.queue == lost.name.queue
+                && lost.usedAt < since && client.mayContinue(lost.client, from: lost.since)
+        }
     }
 
     /// Bounds the cost of each request.
@@ -101,7 +107,6 @@ final class LockChecker: Checker {
     func ended(_ lease: Int64, at revision: Int64) {
         for lock in locks where lock.name.lease == lease {
             lock.loss = lock.loss ?? (.now, revision)
-            if lock.isAbandoned { lock.isJudged = true }
         }
     }
 
@@ -113,6 +118,13 @@ final class LockChecker: Checker {
     // MARK: observing
 
     func observe(_ observation: Observation) {
+        if case .request(let call, _) = observation {
+            let leases = call.leases
+            for lock in locks where leases.contains(lock.name.lease) || call.compares(lock.name.key)
+            {
+                lock.usedAt = .now
+            }
+        }
         switch (observation, observation.call.method) {
         case (.request(let call, _), _) where call.lock != nil:
             if let lock = call.lock {
@@ -129,10 +141,6 @@ final class LockChecker: Checker {
         case (.request(_, let message), .leaseRevoke):
             let id = LeaseRevokeRequest(valid: message)?.id
             release { $0.lease == id }
-        case (.request(let call, _), .leaseKeepAlive):
-            for lock in locks where call.leases.contains(lock.name.lease) {
-                lock.isAbandoned = false
-            }
         case (.response(_, let message), .leaseKeepAlive):
             if let response = ReceivedLeaseResponse(valid: message), response.ttl <= 0 {
                 ended(response.id, at: response.revision)
@@ -147,11 +155,6 @@ final class LockChecker: Checker {
     private func campaigned(in call: Call) {
         let lost = locks(of: call).filter { $0.loss != nil }.map { $0.name.key }
         release { lost.contains($0.key) }
-        if let name = call.lock, name.queue != nil {
-            for lock in locks(of: call) where lock.name.queue == name.queue {
-                lock.isAbandoned = lock.name.key != name.key
-            }
-        }
         if givenUp.take() != nil { journal.pass(.writeWithoutLock) }
     }
 
@@ -171,7 +174,8 @@ final class LockChecker: Checker {
         {
             givenUp = (lock, .now)
         }
-        locks.removeAll { isReleased($0.name) }
+        let released = locks.filter { isReleased($0.name) }
+        locks.removeAll { lock in released.contains { $0 === lock || $0.replaces(lock) } }
     }
 
     func observe(_ execution: Execution, of call: Call) {
@@ -294,6 +298,7 @@ final class LockChecker: Checker {
             guard lock.fencedAt == nil, let loss = lock.loss, journal.isOverdue(since: loss.time)
             else { continue }
             lock.isJudged = true
+            if locks.contains(where: { $0.replaces(lock) }) { continue }
             journal.leaveUndecided(
                 .writeWithoutLock, "the program did not react to the loss of \(lock.name.key.text)")
         }

@@ -139,6 +139,26 @@ def holder():
     with_members(step)
 
 
+def insister():
+    """Holds a lock, fails to take it a second time, and later repeats a refused write without its condition."""
+    def queue(client):
+        lease = client.grant(60).ID
+        key = b"/lock/%x" % lease
+        return key, client.txn([created_at(key, 0)], [put(key, lease=lease)]).header.revision
+
+    def step(client):
+        owned = [created_at(*queue(client))]
+        client.txn([], [pb.RequestOp(request_delete_range=pb.DeleteRangeRequest(key=queue(client)[0]))])
+        client.get(b"/state")
+        while client.txn(owned, [put(b"/state")]).succeeded:
+            time.sleep(0.3)
+        time.sleep(1)
+        client.put(b"/state", b"mine")
+        threading.Event().wait()
+
+    with_members(step)
+
+
 def mutex():
     """Takes a lock that is a single key, writes once, and releases the lock."""
     def step(client):
@@ -190,4 +210,5 @@ def reader():
 
 
 if __name__ == "__main__":
-    {client.__name__: client for client in (watcher, waiter, registrant, holder, mutex, counter, reader)}[sys.argv[1]]()
+    clients = (watcher, waiter, registrant, holder, insister, mutex, counter, reader)
+    {client.__name__: client for client in clients}[sys.argv[1]]()

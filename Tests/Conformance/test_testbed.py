@@ -68,9 +68,14 @@ def test_a_lease_that_the_client_has_given_up_needs_no_renewal(tmp_path):
 
 
 def test_a_lock_that_the_client_has_abandoned_needs_no_reaction(tmp_path):
-    faults = scenario(tmp_path, "fault drop after write 3\nfault expire after write 4 optional\n")
+    faults = scenario(tmp_path, "grace 5s\nfault drop after write 3\nfault expire after write 4 optional\n")
     done = run(faults, "--stop", sys.executable, CLIENTS, "holder")
     assert (done.returncode, rules(done)) == (0, []), done.stderr
+
+
+def test_a_failed_second_attempt_does_not_abandon_a_lock(tmp_path):
+    done = run(scenario(tmp_path, "fault expire after lock\n"), "--stop", sys.executable, CLIENTS, "insister")
+    assert (done.returncode, rules(done)) == (1, ["write-without-lock"]), done.stderr
 
 
 def test_every_rule_has_a_sample_and_is_on_the_page():
