@@ -5,21 +5,21 @@ internal import Offline
 
 extension Command {
     /// In the order of `--help`.
-    static let all: [Command] =
-        [
-            StatusCommand.command, TopCommand.command, ShellCommand.command, CheckCommand.command,
-            InitCommand.command,
-        ] + MembersCommand.all + CertCommand.all + QuotaCommands.all + [
-            SnapshotSaveCommand.command, SnapshotStatusCommand.command,
-            RestoreCommand.command,
-        ] + BackupCommands.all + ClusterArchiveCommands.all + [
-            HistoryCommand.command, DiffCommand.command, UndoCommand.command,
-        ] + RelayCommands.all + [
-            PromoteCommand.command, RollbackCommand.command, DemoteCommand.command,
-            ResyncCommand.command,
-            RecoverCommand.command, ImportCommand.command, ExportCommand.command,
-            FormatCommand.command, DowngradeCommand.command,
-        ]
+    static let all = Array(groups.joined())
+
+    // The compiler that cross-builds for arm64 cannot type-check a long chain of concatenations.
+    private static let groups: [[Command]] = [
+        [StatusCommand.command, TopCommand.command, ShellCommand.command, CheckCommand.command],
+        [InitCommand.command], MembersCommand.all, CertCommand.all, QuotaCommands.all,
+        [SnapshotSaveCommand.command, SnapshotStatusCommand.command, RestoreCommand.command],
+        BackupCommands.all, ClusterArchiveCommands.all,
+        [HistoryCommand.command, DiffCommand.command, UndoCommand.command],
+        RelayCommands.all,
+        [PromoteCommand.command, RollbackCommand.command, DemoteCommand.command],
+        [ResyncCommand.command, RecoverCommand.command],
+        [ImportCommand.command, ExportCommand.command],
+        [FormatCommand.command, DowngradeCommand.command],
+    ]
 
     /// The section of `--help` that lists `commands`.
     static func summary(of commands: [Command]) -> String {
