@@ -388,6 +388,7 @@ sim-twice: sim-build
 	    $(if $(SEED),--from $(SEED))
 
 sim-ledger: LEDGER = Simulation/Ledger.md
+sim-ledger: TIME = 300
 sim-ledger: sim-build
 	$(SIM) --ledger $(LEDGER) --time $(TIME)
 
