@@ -465,7 +465,7 @@ arm64-unit:
 
 arm64-sim: sim-build
 	$(CROSS_BUILD) .build-arm64-sim $(SIM_FLAGS) -debug-info-format none --product martlet-sim
-	Tests/arm64.sh sim
+	Tests/arm64.sh sim $(SEED)
 
 # Creates Debian root file systems, which takes minutes and needs root.
 try-packages: deb tarball image

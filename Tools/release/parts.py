@@ -59,7 +59,7 @@ PARTS = [
     background("library", "", ("tools",), program("docc")),
     background("rebuilds"),
     background("arm64-unit", "", ("arm64-build",), amd64),
-    background("arm64-sim", "", ("arm64-build", "sim-build"), amd64),
+    background("arm64-sim", "SEED=1", ("arm64-build", "sim-build"), amd64),
 
     shared("crash", "ROUNDS=50"),
     shared("power-loss", "STATES=200", SERVER, root, device("/dev/fuse"), device("/dev/loop-control")),
