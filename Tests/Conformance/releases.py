@@ -23,6 +23,10 @@ def reads_version_2(release: Path) -> bool:
     return "usage: martlet format" in result.stdout
 
 
+def has_health_reports(release: Path) -> bool:
+    return subprocess.run([release, "status", "--help"], capture_output=True, check=False).returncode == 0
+
+
 def has_restart_checks(release: Path) -> bool:
     result = subprocess.run([release, "status", "--help"], capture_output=True, text=True, check=False)
     return "--can-stop" in result.stdout

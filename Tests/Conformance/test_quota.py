@@ -19,7 +19,7 @@ from client import Client, compare, op_delete, op_put, op_txn, prefix_end
 from cluster import Cluster, wait_until
 from migration import etcdutl, martlet, refused, restore_flags, serving
 from quotas import RECOMMENDED, churn, expected_usage, no_space, quota, usage
-from releases import older_release, quota_help
+from releases import has_health_reports, older_release, quota_help, reads_version_2
 from server import Server, binary
 from status import finding, status
 
@@ -319,28 +319,38 @@ def test_a_standby_counts_its_source_and_refuses_only_after_its_promotion():
 def test_an_older_leader_ignores_the_rules_and_cannot_make_the_counts_wrong():
     if "--each-child" in quota_help(older_release()):
         pytest.skip("the older release has quota rules")
-    with Cluster(3) as cluster:
+
+    def restart(members, executable):
+        for member in members:
+            member.stop()
+            if member.executable == binary() and not reads_version_2(executable):
+                martlet("downgrade", f"--data-dir={member.data_dir}")
+            member.executable = executable
+            member.start()
+            cluster.wait_agreed(cluster.members)
+
+    # The older release bootstraps the cluster, which then keeps a storage format that both can read.
+    with Cluster(3, start=False) as cluster:
         old, new, _ = cluster.members
+        for member in cluster.members:
+            member.executable = older_release()
+            member.start(wait=False)
+        cluster.wait_agreed(cluster.members)
+        restart(cluster.members, binary())
         quota(new, "set", "/r/", "--each-child", "--keys=1000")
         churn(cluster.client(new), 1)
-        old.stop()
-        old.executable = older_release()
-        old.start()
-        cluster.wait_agreed(cluster.members)
+        restart([old], older_release())
         cluster.hand_over(old)
         refused("quota", "list", f"--endpoints={new.url}", saying="upgrade all members")
-        finding("prefix-quota", f"--endpoints={new.url}", saying="not enforced")
+        if has_health_reports(older_release()):
+            finding("prefix-quota", f"--endpoints={new.url}", saying="not enforced")
         client = cluster.client(new)
         client.compact(compacted := churn(client, 2), physical=True)
         cluster.hand_over(new)
         assert expected_usage(client, compacted) == usage(new)
 
         for executable in (older_release(), binary()):
-            for member in cluster.members:
-                member.stop()
-                member.executable = executable
-                member.start()
-                cluster.wait_agreed(cluster.members)
+            restart(cluster.members, executable)
             with cluster.connect(new) as client:
                 client.compact(compacted := churn(client, 3), physical=True)
         with cluster.connect(new) as client:
