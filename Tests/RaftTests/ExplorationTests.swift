@@ -37,7 +37,8 @@ struct ExplorationTests {
             adding: Bounds(timeouts: 1, crashes: 1, duplicates: 1), statesMax: statesMax)
     }
 
-    #if SIMULATION
+    // The compiler that cross-builds for arm64 is older, and its exit tests cannot capture values.
+    #if SIMULATION && compiler(>=6.3)
         /// These only delay an election, which no safety property forbids.
         private static let livenessBugs: [RaftBug] = [.timeoutDrawnOnce, .standsLate, .hintIgnored]
 
