@@ -105,7 +105,7 @@ struct FileContents {
         guard !failedSectors.isEmpty else { return }
         for (sector, durable) in failedSectors { restore(sector, to: durable[...]) }
         failedSectors.removeAll()
-        zero(size..<bytes.count)
+        zero(max(size, durableSize)..<bytes.count)
     }
 
     /// Simulates a power loss; `survives` decides whether the new size and each unsynced sector are kept.

@@ -215,6 +215,9 @@ struct SimulatedDiskTests {
         try file.sync()
         try file.truncate(to: 600)
         #expect(outcomes() == [Self.bytes(1, 600), Self.bytes(1, 3148)])
+        disk.inject(.ioError, onNext: .sync)
+        #expect(throws: DiskError.self) { try file.sync() }
+        #expect(outcomes() == [Self.bytes(1, 600), Self.bytes(1, 3148)])
     }
 
     @Test("seeded: a loss of power keeps what was synced and takes what was not")
