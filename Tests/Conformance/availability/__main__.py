@@ -114,8 +114,11 @@ def run_members(options: argparse.Namespace) -> int:
     order = sorted(options.cells, key=lambda cell: cell.endswith("follower"))
     jobs = [(store, cell) for store in options.stores for cell in order]
     if not options.report:
+        # A crash loop measures how long a start takes. That is eight times as long beside a cell that fills a disk.
+        restarts = [job for job in jobs if job[1].startswith("crash-loop")]
         with ThreadPoolExecutor(options.jobs) as pool:
-            list(pool.map(lambda job: run_cell(options, *job), jobs))
+            for group in ([job for job in jobs if job not in restarts], restarts):
+                list(pool.map(lambda job: run_cell(options, *job), group))
     text, verdicts = report(options.results, options.cells)
     print(text, end="")
     if not options.store:
