@@ -2,7 +2,7 @@
 # arm64.sh: tests a cross build under qemu-user; `make test-arm64` builds what each part needs.
 #   arm64.sh cluster [ARGUMENT...]       the tarball beside amd64 members, and data that moves between them
 #   arm64.sh conformance [ARGUMENT...]   a selection of the conformance tests, or those that the arguments name
-#   arm64.sh unit [ARGUMENT...]          the unit tests of Raft and Storage
+#   arm64.sh unit [ARGUMENT...]          the unit tests of Raft and Storage, without the slowest
 #   arm64.sh sim [SEED...]               the same simulator runs on both architectures
 # The emulator is not registered with the kernel, so an emulated program cannot execute another. That leaves out SQL,
 # whose workers are processes, and the unit tests that expect a trap.
@@ -12,6 +12,9 @@ ROOT=$(cd "$(dirname "$0")/.." && pwd)
 CROSS=$ROOT/Packaging/cross.sh
 CONFORMANCE=(test_kv_{compact,compare,delete,put,range,txn}.py test_{auth,etcdctl,gzip,hash_kv,lease,tls,watch}.py
   test_cluster_basic.py)
+# Each of these unit tests takes minutes in the emulator. The part `sim` covers random runs and crashes on arm64.
+SLOW='ExplorationTests|RandomRunTests|FormatConverterTests/(random|shrinks)|MVCCHistoryTests|SnapshotCrashTests'
+SLOW+='|PlainDatabaseTests/(freePages|historyScan|shapes)|tornAtEveryByte|largeIntent'
 export MARTLET_TOOLS=${MARTLET_TOOLS:-$ROOT/.venv}
 WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
@@ -41,7 +44,7 @@ unit() {
   traps=$(awk '$1 == "func" { name = $2; sub(/\(.*/, "", name) } /processExitsWith/ { print name }' \
     $(find Tests/{Raft,Storage}Tests -name '*.swift') | paste -sd '|')
   "$CROSS" run .build-arm64-unit/debug/martletPackageTests.xctest --testing-library swift-testing \
-    --skip "[./]($traps)\\(" "$@"
+    --skip "[./]($traps)\\(" --skip "$SLOW" "$@"
 }
 
 # A run depends on the bytes of SQLite's pages, so the amd64 program uses Debian unstable's libraries too.
