@@ -22,13 +22,13 @@ package final class OutputFile {
         ".\(writer.idText)\(unfinishedSuffix)"
     }
 
-    /// Creates the temporary file PATH.WRITER.part; fails if `path` already exists.
+    /// Creates the temporary file PATH.WRITER.part; for a command, fails if `path` already exists.
     ///
     /// - Parameter writer: the ID of a member, which removes its own leftovers. A command passes nil: it gets a random
     ///   ID, which no other file has, and its temporary file is deleted if it is interrupted.
     package init(_ path: String, disk: any Disk, writer: UInt64? = nil) throws(CommandError) {
         guard !path.isEmpty else { throw .refused("the name of the output file is empty") }
-        try Self.checkIsAbsent(path, disk)
+        if writer == nil { try Self.checkIsAbsent(path, disk) }
         let suffix = Self.unfinishedSuffix(of: writer ?? .random(in: 0 ... .max))
         let nameBytes = (path + suffix).utf8.reversed().prefix { $0 != UInt8(ascii: "/") }.count
         let stem = nameBytes <= NAME_MAX ? path : DataDirectory.parent(of: path) + "/martlet"

@@ -21,6 +21,8 @@ import Testing
         try first.finish(byteCount: 1, hasChecksum: false)
         let finish = { try second.finish(byteCount: 1, hasChecksum: false) }
         if isMember { try finish() } else { #expect(throws: CommandError.self) { try finish() } }
+        let start = { _ = try OutputFile(path, disk: PosixDisk(), writer: isMember ? 3 : nil) }
+        if isMember { try start() } else { #expect(throws: CommandError.self) { try start() } }
         #expect(try InputFile.contents(of: path, bytesMax: 2) == [isMember ? 2 : 1])
         try FileManager.default.removeItem(atPath: folder)
     }

@@ -322,13 +322,22 @@ import Testing
     @Test("backup: unfinished ones of other members stay, unless they are older than all others")
     func unfinished() throws {
         let rig = try Rig()
-        try rig.plant(secondsAgo: 1_000)
+        try rig.plant(secondsAgo: 10_000)
         try rig.plant(secondsAgo: 500, suffix: ".7.part")
-        let under = try rig.plant(secondsAgo: 500, suffix: ".8.part")
-        try rig.plant(secondsAgo: 2_000, suffix: ".8.part")
+        let under = try rig.plant(secondsAgo: 5_000, suffix: ".8.part")
+        try rig.plant(secondsAgo: 20_000, suffix: ".8.part")
         try rig.writer().prepare()
         #expect(try rig.files.count == 2)
         #expect(try rig.files.last == rig.name(at: under) + ".8.part")
+    }
+
+    @Test("backup: another member's running backup stays, although a later one has finished first")
+    func overtaken() throws {
+        let rig = try Rig()
+        try rig.plant(secondsAgo: 10, suffix: ".8.part")
+        try rig.plant(secondsAgo: 5)
+        try rig.writer().prepare()
+        #expect(try rig.files.count == 2)
     }
 
     // If the server of a network disk is gone, old pages fill the memory without this, until followers take no more

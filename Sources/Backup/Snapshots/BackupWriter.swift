@@ -246,9 +246,11 @@ package struct BackupWriter {
 
     /// Creates the directory, and removes the temporary files of this member's interrupted backups.
     ///
-    /// Another member's file may be in use, so it is removed only if it is older than all complete backups.
+    /// Another member's file may be in use, so it is removed only if it is older than all complete backups, and was
+    /// begun over an hour ago: a backup that started later may have finished first.
     package func prepare() throws(BackupError) {
         let current = try currentName()
+        let hourAgo = WallTime.now().millisecondsSince1970 - 3_600_000
         try withDiskErrors { () throws(DiskError) in
             try disk.createDirectory(directory)
             let names = try disk.list(directory)
@@ -257,9 +259,10 @@ package struct BackupWriter {
             for name in names where name.hasSuffix(OutputFile.unfinishedSuffix) {
                 // A temporary file's name is the backup's name followed by a member ID and a suffix.
                 guard let backup = BackupName("\(name.prefix { $0 != "." }).db"),
-                    backup.isOfSameCluster(as: current),
-                    name.hasSuffix(unfinishedSuffix) || oldest.map({ backup < $0 }) ?? false
+                    backup.isOfSameCluster(as: current), let begun = backup.millisecondsSince1970
                 else { continue }
+                let isAbandoned = begun < hourAgo && backup < oldest ?? backup
+                guard name.hasSuffix(unfinishedSuffix) || isAbandoned else { continue }
                 try disk.remove("\(directory)/\(name)")
             }
         }
