@@ -134,7 +134,7 @@ package struct ProtoWriter: Sendable {
 
     /// Writes an embedded message even if it is empty, because its presence is significant.
     package mutating func message(_ field: Int, _ message: some WireMessage) {
-        let open = openMessage(field)
+        let open = openMessage(field, expectedBytes: message.bytesExpected)
         message.encode(into: &self)
         close(open)
     }

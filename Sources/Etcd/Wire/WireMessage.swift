@@ -16,6 +16,8 @@ package protocol WireDecodable: Equatable, Sendable {
 package protocol WireMessage: WireDecodable {
     /// Appends the fields that differ from their default, in the order of their numbers.
     func encode(into writer: inout ProtoWriter)
+    /// An estimate of the encoded size, with which a large message is written without being copied again.
+    var bytesExpected: Int { get }
 }
 
 extension WireDecodable {
@@ -36,9 +38,11 @@ extension WireDecodable {
 }
 
 extension WireMessage {
+    package var bytesExpected: Int { 0 }
+
     package func encoded() -> [UInt8] {
         // Most messages are small, so this capacity avoids repeated reallocation.
-        var writer = ProtoWriter(capacity: 128)
+        var writer = ProtoWriter(capacity: 128 + bytesExpected)
         encode(into: &writer)
         return writer.bytes
     }

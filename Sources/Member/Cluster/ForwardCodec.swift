@@ -21,6 +21,7 @@ package struct WireList<Element: WireMessage & Hashable>: WireMessage, Hashable 
     package var elements: [Element]
 
     package static var empty: Self { Self(elements: []) }
+    package var bytesExpected: Int { elements.reduce(0) { $0 + $1.bytesExpected } }
 
     package init(elements: [Element]) {
         self.elements = elements
@@ -102,6 +103,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     var connection: UInt64 = 0
 
     package static var empty: Self { Self() }
+    package var bytesExpected: Int { message.count + user.count + 40 }
 
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
@@ -327,6 +329,7 @@ package struct ForwardedResponseFields: WireMessage, Hashable {
     var round: UInt64 = 0
 
     package static var empty: Self { Self() }
+    package var bytesExpected: Int { message.count + 32 }
 
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {

@@ -42,6 +42,7 @@ package struct RaftMessageFields: WireMessage, Hashable {
         var payload = Bytes()
 
         static var empty: Self { Self() }
+        var bytesExpected: Int { payload.count + 16 }
 
         mutating func merge(from reader: inout ProtoReader) throws(WireError) {
             while let field = try reader.nextField() {
@@ -66,6 +67,11 @@ package struct RaftMessageFields: WireMessage, Hashable {
     package var stamp = SenderStamp()
 
     static var empty: Self { Self() }
+
+    package var bytesExpected: Int {
+        let entryBytes = entries.reduce(0) { $0 + $1.bytesExpected }
+        return stamp.receipts.reduce(entryBytes) { $0 + $1.bytesExpected }
+    }
 
     mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {

@@ -47,6 +47,7 @@ struct EntryReceipts: WireMessage, Hashable {
     var list: [UInt8] = []
 
     static var empty: Self { Self() }
+    var bytesExpected: Int { list.count + 24 }
 
     mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
