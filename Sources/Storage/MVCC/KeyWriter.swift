@@ -11,7 +11,6 @@ public final class KeyWriter {
     public let reader: KeyReader
     let encoder: ValueEncoder
     private let insertLog: Statement
-    private let insertKey: Statement
     private let putKey: Statement
     private let deleteKey: Statement
     private let formerRow: FormerRow
@@ -32,15 +31,15 @@ public final class KeyWriter {
         reader = KeyReader(connection: connection)
         encoder = try ValueEncoder(connection: connection, bytesMin: encodedBytesMin)
         insertLog = connection.statement("INSERT INTO log VALUES(?, ?, ?, ?, ?, ?, ?)")
-        insertKey = connection.statement("INSERT INTO cur VALUES(?, ?, ?, ?, ?)")
         formerRow = connection.formerRow
         let tombstone = Schema.versionBias
         putKey = connection.statement(
             """
-            UPDATE cur SET rev = noting(?2, rev, crev, ver, lease), \
+            INSERT INTO cur VALUES(?1, ?2, ?3, \(tombstone + 1), ?4) ON CONFLICT(key) DO \
+            UPDATE SET rev = noting(?2, rev, crev, ver, lease), \
             crev = CASE WHEN ver > \(tombstone) THEN crev ELSE ?3 END, \
             ver = CASE WHEN ver > \(tombstone) THEN ver + 1 ELSE \(tombstone + 1) END, \
-            lease = ?4 WHERE key = ?1
+            lease = ?4
             """)
         deleteKey = connection.statement(
             "UPDATE cur SET rev = ?2, ver = \(tombstone), lease = 0 WHERE key = ?1")
@@ -77,12 +76,10 @@ public final class KeyWriter {
         let position = nextPosition()
         var record = KeyRecord(
             revision: position, createRevision: position.main, version: 1, lease: lease)
-        let former = try update(key, record)
+        let former = try upsert(key, record)
         if let former, former.isLive {
             record.createRevision = former.createRevision
             record.version = former.version + 1
-        } else if former == nil {
-            try insert(key, record)
         }
         #if SIMULATION
             if StorageBug.versionNotReset.isPlanted, let former {
@@ -101,8 +98,8 @@ public final class KeyWriter {
         return (record, former)
     }
 
-    /// Applies a put to the key's row in `cur`; returns the former record, or nil if the key has no row.
-    private func update(
+    /// Applies a put to the key's row in `cur`; returns the former record, or nil if the key had no row.
+    private func upsert(
         _ key: UnsafeRawBufferPointer, _ record: KeyRecord
     ) throws(StorageError) -> KeyRecord? {
         formerRow.clear()
@@ -116,17 +113,6 @@ public final class KeyWriter {
                 revision: PackedRevision(rawValue: $0.0), createRevision: $0.1,
                 version: $0.2 - Schema.versionBias, lease: $0.3)
         }
-    }
-
-    private func insert(
-        _ key: UnsafeRawBufferPointer, _ record: KeyRecord
-    ) throws(StorageError) {
-        insertKey.bind(1, key)
-        insertKey.bind(2, record.revision.rawValue)
-        insertKey.bind(3, record.createRevision)
-        insertKey.bind(4, record.version + Schema.versionBias)
-        insertKey.bind(5, record.lease)
-        try insertKey.run()
     }
 
     /// Deletes a live key; returns the revision of the tombstone.
