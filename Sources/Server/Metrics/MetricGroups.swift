@@ -134,7 +134,7 @@ struct LeaseMetrics: Sendable {
 }
 
 /// Metrics of Raft, the replica's loop and health checks.
-struct ServerMetrics: Sendable {
+final class ServerMetrics: Sendable {
     let hasLeader: Gauge
     let isLeader: Gauge
     let isLearner: Gauge

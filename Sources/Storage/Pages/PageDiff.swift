@@ -28,17 +28,14 @@ enum PageDiff {
                     let isLast = block + blockBytes == PageLimits.pageBytes
                     if StorageBug.lastBlockNotLogged.isPlanted, isLast { break }
                 #endif
-                for word in stride(from: block, to: block + blockBytes, by: 8) {
-                    let difference =
-                        old.load(fromByteOffset: word, as: UInt64.self)
-                        ^ new.load(fromByteOffset: word, as: UInt64.self)
-                    if difference != 0 { writer.note(difference.littleEndian, at: word) }
+                writer.note(block: block) {
+                    old.load(fromByteOffset: $0, as: UInt64.self)
+                        ^ new.load(fromByteOffset: $0, as: UInt64.self)
                 }
             }
         } else {
-            for word in stride(from: 0, to: PageLimits.pageBytes, by: 8) {
-                let difference = new.load(fromByteOffset: word, as: UInt64.self)
-                if difference != 0 { writer.note(difference.littleEndian, at: word) }
+            for block in stride(from: 0, to: PageLimits.pageBytes, by: blockBytes) {
+                writer.note(block: block) { new.load(fromByteOffset: $0, as: UInt64.self) }
             }
         }
         return writer.finish()
@@ -50,6 +47,30 @@ enum PageDiff {
         var start = 0
         var end = 0
         var writtenEnd = 0
+
+        /// Notes the changes in a block, given the XOR of the old and the new word at each offset.
+        @inline(__always)
+        mutating func note(block: Int, _ difference: (Int) -> UInt64) {
+            let blockEnd = block + blockBytes
+            var word = block
+            while word < blockEnd {
+                var last = difference(word)
+                if last != 0 { note(last.littleEndian, at: word) }
+                word &+= 8
+                guard Self.isDense(last) else { continue }
+                while word < blockEnd, case let next = difference(word), Self.isDense(next) {
+                    last = next
+                    word &+= 8
+                }
+                end = word - last.littleEndian.leadingZeroBitCount >> 3
+            }
+        }
+
+        /// Whether both halves of a word have changed; no gap of `gapMin` bytes fits between two such words.
+        @inline(__always)
+        private static func isDense(_ difference: UInt64) -> Bool {
+            difference >> 32 != 0 && difference << 32 != 0
+        }
 
         @inline(__always)
         mutating func note(_ difference: UInt64, at word: Int) {

@@ -116,12 +116,11 @@ struct ValueCodec: ~Copyable {
     static func looksRandom(_ value: UnsafeRawBufferPointer) -> Bool {
         let samples = 256
         guard value.count >= samples else { return false }
-        var seen = SIMD4<UInt64>.zero
         let distance = value.count / samples
-        for sample in 0..<samples {
-            let byte = value[sample * distance]
-            seen[Int(byte >> 6)] |= 1 << UInt64(byte & 63)
+        return withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 256) { seen in
+            seen.initialize(repeating: 0)
+            for sample in 0..<samples { seen[Int(value[sample &* distance])] = 1 }
+            return seen.reduce(0) { $0 &+ Int($1) } > 135
         }
-        return seen.nonzeroBitCount.wrappedSum() > 135
     }
 }
