@@ -43,6 +43,13 @@ package struct Bytes: Sendable {
         storage.count - count > max(count, 16 << 10) ? Bytes(array) : self
     }
 
+    /// Whether both are the same part of the same storage, which implies that they are equal.
+    package func isSameSlice(as other: Bytes) -> Bool {
+        count == other.count
+            && withUnsafeBytes { own in other.withUnsafeBytes { own.baseAddress == $0.baseAddress }
+            }
+    }
+
     package subscript(position: Int) -> UInt8 {
         precondition(position >= 0 && position < count, "\(position) is past \(count)")
         return storage[Int(start) + position]

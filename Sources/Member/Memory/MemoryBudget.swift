@@ -182,6 +182,9 @@ package struct MemoryBudget: Equatable, Sendable {
     /// The maximum number of client event loops; each has its own buffers and database connections.
     package var loopsMax: Int { max(1, limitBytes / (128 << 20)) }
 
+    /// The values of waiting requests that may also be held in compressed form (`Precompressor`).
+    var precompressedBytes: Int { min(limitBytes / 256, 16 << 20) }
+
     /// The memory that one list may use to sort its keys.
     package var listBytes: Int { clientBytes / 5 }
 

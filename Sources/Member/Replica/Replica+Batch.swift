@@ -197,6 +197,8 @@ extension Replica {
         let operation = request.body.kind.operation
         if operation != nil { output.note(.executing) }
         let readWork = executor.keys.reader.work
+        executor.precompressed.waiting = request.waitingValues?[...]
+        defer { executor.precompressed.waiting = nil }
         var succeeded = false
         defer { if let operation { output.note(.executed(operation, succeeded: succeeded)) } }
         do throws(RequestFailure) {
@@ -270,6 +272,7 @@ extension Replica {
             }
         #endif
         status.replica.leases = executor.leases.count
+        status.replica.writesMostlyBases = executor.precompressed.writesMostlyBases
         sender.holdSpareAppends(in: &effects, of: pipeline)
         try perform(effects)
         return true

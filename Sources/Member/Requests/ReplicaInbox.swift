@@ -6,10 +6,12 @@ internal import Storage
 
 /// A bounded queue of requests and notifications for the replica.
 package final class ReplicaInbox: @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards every var but `wake`, which is set before any input is added.
+    // @unchecked Sendable: `monitor` guards every var but `wake` and `precompressor`, which are set before any input.
     private let monitor = Monitor()
     /// Schedules another turn of the replica.
     private var wake: @Sendable () -> Void = {}
+    /// Nil on a host without a processor to spare.
+    package var precompressor: Precompressor?
     private var requests: [ReplicaRequest] = []
     private var requestBytes = 0
     private var notifications: [ReplicaNotification] = []
@@ -35,6 +37,7 @@ package final class ReplicaInbox: @unchecked Sendable {
 
     /// Adds requests from an event loop or a member; requests that do not fit stay in `batch`.
     package func add(_ batch: inout [ReplicaRequest]) {
+        precompressor?.add(&batch)
         let bytes = batch.reduce(0) { $0 + $1.cost }
         let isForReadsOnly = batch.allSatisfy(\.isReadIndex)
         let isForLogOnly = batch.allSatisfy { $0.body.kind.isLogged }

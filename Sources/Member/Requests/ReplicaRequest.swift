@@ -71,6 +71,8 @@ package struct ReplicaRequest: Sendable {
 
     /// Whether the request is being resent after a leader change; it may have caused the former leader's failure.
     var isRetry = false
+    /// Its large values, if another thread may compress them while it waits.
+    var waitingValues: [WaitingValue]?
     /// The bytes of memory that the request uses while it is queued.
     package let cost: Int
 

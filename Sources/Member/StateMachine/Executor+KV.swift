@@ -42,11 +42,13 @@ extension Executor {
             } else {
                 writer.putResponse(header, previous: nil)
             }
+            let (prepared, baseCount) = (precompressed.take(value), keys.baseCount)
             let (record, former) = try request.key.withUnsafeBytes { (key) throws(StorageError) in
                 try value.withUnsafeBytes { (value) throws(StorageError) in
-                    try keys.put(key, value: value, lease: lease)
+                    try keys.put(key, value: value, prepared: prepared, lease: lease)
                 }
             }
+            precompressed.stored(byteCount: value.count, asBase: keys.baseCount > baseCount)
             if quotas.hasRules {
                 try countForRules(
                     request.key, valueBytes: value.count, at: record.revision, replacing: former)

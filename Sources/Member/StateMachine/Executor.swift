@@ -107,6 +107,7 @@ package final class Executor {
     /// Returns whether any of these members is low on disk space, which pauses a format downgrade.
     var isAnyDiskNearlyFull: ([MemberRow]) -> Bool = { _ in false }
     var batch = OpenBatch.none
+    var precompressed = PrecompressedValues()
     /// What the current request may delete and return.
     private(set) var limits: RequestLimits
     /// The number of keys that the current request has deleted so far.

@@ -10,6 +10,7 @@ package final class ReplicaStatus: Sendable {
     private let atomicPending = Atomic<Int>(0)
     private let atomicLeases = Atomic<Int>(0)
     private let atomicAcceptedFormat = Atomic<UInt8>(1)
+    private let atomicWritesMostlyBases = Atomic(false)
 
     /// The cluster incarnation of this member's data (`MetaTable.Name.incarnation`); 0 if not yet known.
     ///
@@ -35,6 +36,12 @@ package final class ReplicaStatus: Sendable {
     package internal(set) var pendingProposals: Int {
         get { atomicPending.load(ordering: .relaxed) }
         set { atomicPending.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Whether most of the large values that this member last wrote as leader were stored in full, not as deltas.
+    var writesMostlyBases: Bool {
+        get { atomicWritesMostlyBases.load(ordering: .relaxed) }
+        set { atomicWritesMostlyBases.store(newValue, ordering: .relaxed) }
     }
 
     /// The number of leases when this member last proposed a batch; 0 if it has not led since startup.

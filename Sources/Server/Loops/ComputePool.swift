@@ -37,6 +37,11 @@ final class ComputePool: Sendable {
         return true
     }
 
+    /// Runs work that nobody waits for; the caller limits how much of it is queued.
+    func run(_ work: @escaping @Sendable () -> Void) {
+        pool.submit { if $0 == .active { work() } }
+    }
+
     /// Stops the threads, and drops queued work.
     func stop() throws {
         try pool.syncShutdownGracefully()

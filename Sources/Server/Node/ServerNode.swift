@@ -157,6 +157,13 @@ final class ServerNode {
             backups: backups, metrics: metrics, logger: logger)
         member.replica.standbyCommandEnded = standby?.commandEnded
         member.replica.leaseExpired = audit?.leaseExpired
+        // With fewer than four processors, none is idle while the replica is busy.
+        if configuration.loopCount >= 3 {
+            inbox.precompressor = Precompressor(of: identity, status: status, budget: memory.budget)
+            {
+                [pool] in pool.run($0)
+            }
+        }
         inbox.setWake { [weak replicaLoop] in replicaLoop?.wake() }
         metrics.quotas.bind(pages, status, storeQuota: configuration.quotaBackendBytes)
         bindMetrics(sink: sink, audit: audit, mailboxes: loops.mailboxes)

@@ -73,6 +73,17 @@ public final class KeyWriter {
     public func put(
         _ key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, lease: Int64
     ) throws(StorageError) -> (record: KeyRecord, former: KeyRecord?) {
+        try put(key, value: value, prepared: nil, lease: lease)
+    }
+
+    /// The number of values that this writer has stored as new bases.
+    package var baseCount: Int { encoder.baseCount }
+
+    /// Like `put(_:value:lease:)`, with the result of `PreparedBase(value)` if another thread has computed it.
+    package func put(
+        _ key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, prepared: PreparedBase?,
+        lease: Int64
+    ) throws(StorageError) -> (record: KeyRecord, former: KeyRecord?) {
         let position = nextPosition()
         var record = KeyRecord(
             revision: position, createRevision: position.main, version: 1, lease: lease)
@@ -87,10 +98,12 @@ public final class KeyWriter {
             }
             if StorageBug.createRevisionMoves.isPlanted { record.createRevision = position.main }
         #endif
-        if encoder.accepts(value) {
+        if encoder.accepts(value, isPrepared: prepared != nil) {
             let previous = try encoder.bases.reference(of: former?.revision.rawValue ?? 0)
             insertLog.bind(
-                7, text: try encoder.encode(value, at: position.rawValue, after: previous))
+                7,
+                text: try encoder.encode(
+                    value, at: position.rawValue, after: previous, prepared: prepared))
         } else {
             insertLog.bind(7, value)
         }

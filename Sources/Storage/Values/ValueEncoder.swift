@@ -14,6 +14,8 @@ final class ValueEncoder {
     let bytesMin: Int
     /// Whether the storage format supports encoded values.
     var isEnabled: Bool
+    /// The number of values that were stored as new bases.
+    private(set) var baseCount = 0
     private var codec = ValueCodec()
     private var buffer = ValueBuffer()
 
@@ -26,8 +28,8 @@ final class ValueEncoder {
     }
 
     @inline(__always)
-    func accepts(_ value: UnsafeRawBufferPointer) -> Bool {
-        isEnabled && value.count >= bytesMin && !ValueCodec.looksRandom(value)
+    func accepts(_ value: UnsafeRawBufferPointer, isPrepared: Bool = false) -> Bool {
+        isEnabled && value.count >= bytesMin && (isPrepared || !ValueCodec.looksRandom(value))
     }
 
     /// Encodes a value for the column `log.val`, storing it as a new base if needed; valid until the next call.
@@ -35,26 +37,32 @@ final class ValueEncoder {
     /// - Parameters:
     ///   - revision: the `PackedRevision.rawValue` of the put.
     ///   - former: the header of the key's previous version, if that is encoded.
+    ///   - prepared: the same value, already compressed; it saves time, and does not change the result.
     func encode(
-        _ value: UnsafeRawBufferPointer, at revision: Int64, after former: ValueReference?
+        _ value: UnsafeRawBufferPointer, at revision: Int64, after former: ValueReference?,
+        prepared: PreparedBase? = nil
     ) throws(StorageError) -> UnsafeRawBufferPointer {
         let output = buffer.reserve(ValueReference.bytes + value.count)
         let body = output + ValueReference.bytes
         var reference = ValueReference(
             base: revision, size: value.count,
-            checksum: martlet_crc32c(0, value.baseAddress, value.count), deltaCount: 0)
+            checksum: prepared?.checksum ?? martlet_crc32c(0, value.baseAddress, value.count),
+            deltaCount: 0)
         var count = ValueReference.bytes
         if let former, let delta = try delta(of: value, after: former, to: body) {
             reference.base = former.base
             reference.deltaCount = min(former.deltaCount, .max - 1) + 1
             count += delta
+        } else if let prepared {
+            try prepared.block.withUnsafeBufferPointer { (block) throws(StorageError) in
+                try bases.insert(revision, size: value.count, data: UnsafeRawBufferPointer(block))
+            }
         } else {
-            // A saving of less than an eighth is not worth decompressing on every read.
-            let capacity = value.count - 1 - value.count / 8
-            let compressed = ValueCodec.compress(value, to: body, capacity: capacity)
+            let compressed = PreparedBase.compress(value, to: body)
             let data = compressed.map { UnsafeRawBufferPointer(start: body, count: $0) } ?? value
             try bases.insert(revision, size: value.count, data: data)
         }
+        if reference.deltaCount == 0 { baseCount += 1 }
         reference.write(to: output)
         return UnsafeRawBufferPointer(start: output, count: count)
     }

@@ -52,7 +52,7 @@ final class ReplicaRig {
     let member: HostedMember
     let output: RecordedOutput
     let status = SharedStatus()
-    private let inbox: ReplicaInbox
+    let inbox: ReplicaInbox
     /// Holds the lock on the data directory.
     private let owned: DataDirectory
     private(set) var now: UInt64
