@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """suite.py: runs all comparisons with etcd, then prints their tables and a summary in Markdown.
 Belongs here: the parts of `make bench`, and the summary's rows. Never here: measuring (run.sh, kubebench.py,
-diskbench.py).
+diskbench.py, conditionbench.py).
 
   node      the workloads of bench.py on a single node, with large lists and API v2
   cluster   the same on three members with TLS, and the floor
@@ -10,12 +10,17 @@ diskbench.py).
   A, B      Kubernetes-sized objects; they run once and need root
   C         a real kube-apiserver; needs root and --kube-bin
   D         small puts during a bulk load; needs root
+  serial    CPU time of the leader's serial thread; needs root
+  bucket    restoring a day's archive from a distant bucket, and the cost of archiving to one; needs root
 
 These run on modelled slow disks, and need root, /dev/fuse and libfuse3-dev:
 
   card, cloud      maintenance on an SD card and on a cloud volume, beside a client that sends small puts
   C-card, C-cloud  C on those disks; they need --kube-bin
   growth           a new member with ten times the data, without etcd; runs once
+  cold             lists and a new member's copy with a cold cache, on the cloud volume
+  log-start        a start with a cold cache, on the card
+  cleanup          the daily removal of overwritten values
 
 A part with a failed run has no results in the summary, and makes the exit status 1.
 """
@@ -33,6 +38,7 @@ from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
 
+import conditionbench
 import diskbench
 import kubebench
 from disks import models
@@ -40,9 +46,9 @@ from kubebench import BUILD, HERE, Line, execute, number, program, ratio, say
 from summary import MAX_OTHER, other
 
 API_SERVER_PARTS = ["C", *(f"C-{disk}" for disk in models.MODELS)]
-DISK_PARTS = [*diskbench.PARTS, *API_SERVER_PARTS[1:]]
+DISK_PARTS = [*diskbench.PARTS, *API_SERVER_PARTS[1:], "cold", "log-start", "cleanup"]
 # These print Markdown tables, which also list what failed.
-ROOT_PARTS = [*kubebench.ROWS, *DISK_PARTS]
+ROOT_PARTS = [*kubebench.ROWS, "serial", "bucket", *DISK_PARTS]
 PARTS = ["node", "cluster", "bigdata", "snapshot", *ROOT_PARTS]
 
 
@@ -123,6 +129,8 @@ def summary(args: argparse.Namespace, failed: list[str]) -> str:
 def command(part: str, args: argparse.Namespace) -> list[object]:
     common = ["-m", args.martlet, "-d", args.out / part, *(["-e", args.peer] if args.peer else [])]
     others = [f"{name}={binary}" for name, binary in args.others.items()]
+    if part in conditionbench.PARTS:
+        return [HERE / "conditionbench.py", part, *others, *common, "-r", args.repeats, "-s", args.scale]
     run = [HERE / "run.sh", *common, "-r", args.repeats, "-s", args.scale, *(f"-v{server}" for server in others)]
     kube = [HERE / "kubebench.py", *common, "-w", part.partition("-")[0], *others]
     api_server = [*kube, "-r", args.repeats, "--kube-bin", args.kube_bin, "--seconds", args.seconds]
@@ -175,7 +183,7 @@ def parse_arguments() -> argparse.Namespace:
     add("-w", "--workloads", default="", metavar="a,b", help="workloads of node and cluster; see bench.py --list")
     add("-r", "--repeats", type=int, default=3, help="interleaved runs per server (default: 3)")
     add("-s", "--scale", type=float, default=1,
-        help="multiplies the operations of node, cluster, A and B, and the objects of card, cloud and growth")
+        help="multiplies the operations or the data of every part but bigdata, snapshot, C and D")
     add("-k", "--keys", type=int, default=1_000_000, help="keys of bigdata and snapshot (default: a million)")
     add("-d", "--out", type=Path, metavar="DIR", help="new directory for results (default: under .build/bench)")
     add("--seconds", type=int, default=480, help="duration of the load of C, C-card and C-cloud (default: 480)")
