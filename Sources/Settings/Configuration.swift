@@ -115,6 +115,7 @@ package struct Configuration: Sendable, Equatable {
     package var autoCompaction = AutoCompaction.off
     package var compactionBatchLimit = 0
     package var compactionSleepInterval = Duration.zero
+    package var cleanupInterval = Duration.seconds(86_400)
     package var watchProgressNotifyInterval = Duration.zero
 
     // gRPC and HTTP.

@@ -93,7 +93,7 @@ import Testing
         "martlet-standby-discover-members",
         "martlet-discovery-service", "martlet-join-token-file", "martlet-log-retention-bytes",
         "martlet-members", "martlet-memory-limit", "martlet-plain-values",
-        "martlet-snapshot-bytes-per-second", "martlet-snapshot-format",
+        "martlet-snapshot-bytes-per-second", "martlet-snapshot-format", "martlet-cleanup-interval",
     ]
 
     @Test("table: every flag is either etcd's or named as Martlet's own")

@@ -197,7 +197,9 @@ import Testing
         #expect(try hasSecret())
         let before = try store.reader.history()
         let converter = try FormatConverter(keys: store.writer)
-        while try converter.replaceStaleBases(limit: 1, pageLoadsMax: 100) {}
+        try converter.beginCleanup(at: 0)
+        try converter.continueCleanup(limit: 2, pageLoadsMax: 100)
+        #expect(!converter.cleanup.isRunning)
         #expect(try store.reader.history() == before)
         // A version that is not compacted yet keeps it until it is.
         #expect(try hasSecret() == (compacted == 3))

@@ -146,7 +146,9 @@ import Testing
                 try store.compactor.begin(at: compacted)
             case 16..<22: _ = try store.compactor.step(limit: 1 + a % 3)
             case 22..<26: _ = try converter.step(limit: 1, pageLoadsMax: 100)
-            case 26..<29: _ = try converter.replaceStaleBases(limit: 1, pageLoadsMax: 100)
+            case 26..<29:
+                if !converter.cleanup.isRunning { try converter.beginCleanup(at: 0) }
+                try converter.continueCleanup(limit: 1, pageLoadsMax: 100)
             case 29: try converter.change(to: a < 100 ? .plain : .encodedValues)
             default:
                 store = try MVCCStore(connection: store.connection)

@@ -92,7 +92,7 @@ struct BackgroundWork {
         autoCompactor = AutoCompactor(settings.autoCompaction)
         stepLimitMax = min(settings.compactionBatchLimit, ReplicaLimits.changesPerBatchMax)
         stepLimit = stepLimitMax
-        rewriting = ValueRewriting(limit: stepLimitMax)
+        rewriting = ValueRewriting(limit: stepLimitMax, settings: settings)
         sleepMilliseconds = settings.compactionSleepMilliseconds
         checkpointTTLMin = settings.leaseCheckpointTTLMin
         checkpointMilliseconds = settings.leaseCheckpointMilliseconds
@@ -100,7 +100,6 @@ struct BackgroundWork {
 
     mutating func start(now: Tick) {
         autoCompactor.start(now: now)
-        rewriting.start(now: now)
     }
 
     /// Samples the revision for auto-compaction; called on every member, because any may become the leader.
@@ -113,6 +112,7 @@ struct BackgroundWork {
         nextCompactionStep = isCompacting ? now : nil
         defragmentation.nextStep = now
         reclamation.nextStep = now
+        rewriting.beginLeading(now: now)
         guard !isLeading else { return }
         isLeading = true
         warmUpLimit = ReplicaLimits.revisionsPerReducedStepMin
@@ -128,6 +128,7 @@ struct BackgroundWork {
         nextCompactionStep = nil
         defragmentation = Defragmentation()
         reclamation = SpaceReclamation()
+        rewriting.stopLeading()
         return renewalsAwaitingCheckpoint + keepAlivesAwaitingRevocation.map(\.response)
     }
 
@@ -135,7 +136,7 @@ struct BackgroundWork {
     mutating func defragment(now: Tick) {
         guard isLeading else { return }
         defragmentation.isRequested = true
-        rewriting.requestPass(now: now)
+        rewriting.requestCleanup()
         checkDefragmentation(now: now)
     }
 
@@ -191,7 +192,7 @@ struct BackgroundWork {
 
     /// When stored values are to be rewritten next; nil for never.
     func nextRewrite(on executor: Executor) -> Tick? {
-        rewriting.due(for: executor.converter.state, isCompacting: nextCompactionStep != nil)
+        rewriting.due(on: executor, isCompacting: nextCompactionStep != nil)
             .map { max($0, pausedUntil) }
     }
 
@@ -360,7 +361,7 @@ struct BackgroundWork {
         // before followers have read the watch events of those revisions.
         if due.compacts, !executor.compaction.isNew { try compact(on: executor, output: output) }
         if due.defragments { try stepDefragmentation(on: executor) }
-        if due.rewritesValues { try rewriteValues(on: executor) }
+        if due.rewritesValues { try rewriteValues(on: executor, output: output) }
         if due.countsQuotas {
             try quotaCounting.step(
                 on: executor, limit: stepLimitMax, pageLoadsMax: pageLoadsPerStepMax)
@@ -472,11 +473,12 @@ struct BackgroundWork {
         stepBegan = executor.now
     }
 
-    private mutating func rewriteValues(on executor: Executor) throws(RequestFailure) {
+    private mutating func rewriteValues(
+        on executor: Executor, output: any ReplicaOutput
+    ) throws(RequestFailure) {
         let pageLoadsMax = pageLoadsPerStepMax
         let isDone = try storing { () throws(StorageError) in
-            try rewriting.step(
-                on: executor.converter, now: executor.now, pageLoadsMax: pageLoadsMax)
+            try rewriting.step(on: executor, pageLoadsMax: pageLoadsMax, output: output)
         }
         rewriting.hold(until: executor.now.advanced(milliseconds: sleepMilliseconds))
         stepBegan = executor.now

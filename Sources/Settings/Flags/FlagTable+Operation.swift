@@ -80,6 +80,12 @@ extension FlagTable {
             "compaction-sleep-interval", default: "10ms", .limits,
             former: ["experimental-compaction-sleep-interval"],
             .duration(\.compactionSleepInterval), "Pause between compaction batches."),
+        Flag(
+            "martlet-cleanup-interval", default: "24h", .limits, .period(\.cleanupInterval),
+            """
+            Interval between cleanups, which remove overwritten values that outlive compaction. Each \
+            rewrites the large values that were updated. "etcdctl defrag" starts one now.
+            """),
     ]
 
     static let service: [Flag] = [

@@ -6,10 +6,12 @@
 
 /// Re-encodes stored values inside the writer's open transaction, without changing their logical content.
 ///
-/// Confined to the replica loop. The position of a conversion is stored, so the next leader continues it.
+/// Confined to the replica loop. The progress of a conversion or a cleanup is stored, so the next leader continues it.
 public final class FormatConverter {
     /// The format as of the writer's tip.
     public private(set) var state: FormatState
+    /// The cleanup's state as of the writer's tip.
+    public private(set) var cleanup: CleanupState
     private let connection: Connection
     private let table: FormatTable
     private let encoder: ValueEncoder
@@ -23,7 +25,7 @@ public final class FormatConverter {
     private let insert: Statement
 
     /// The bytes of values after which a step stops; rewriting them takes about 10 ms.
-    private static let bytesPerStepMax = 2 << 20
+    public static let bytesPerStepMax = 2 << 20
     /// The number of rows that can be scanned in the time that one put or delete takes.
     private static let rowsPerChange = 4
 
@@ -33,6 +35,7 @@ public final class FormatConverter {
         encoder = keys.encoder
         table = FormatTable(connection: connection)
         state = try table.state()
+        cleanup = try table.cleanup()
         ascending = connection.statement(
             """
             SELECT rev, prev, CASE typeof(val) WHEN 'blob' THEN length(val) END FROM log \
@@ -112,7 +115,7 @@ public final class FormatConverter {
 
     private func encode(_ revision: Int64, previous: Int64) throws(StorageError) {
         var former = try encoder.bases.reference(of: previous)
-        // Do not reuse a stale base: `replaceStaleBases` visits each only once, and may be done with this one.
+        // Do not reuse a stale base: a cleanup visits each only once, and may be done with this one.
         if let base = former?.base, try encoder.bases.reference(of: base)?.base != base {
             former = nil
         }
@@ -134,21 +137,45 @@ public final class FormatConverter {
 
     // MARK: stale bases
 
-    /// Replaces stale bases, so that their space can be freed; returns whether more may be left.
+    /// Records the time from which the interval before the first cleanup counts.
+    public func scheduleCleanup(from second: Int64) throws(StorageError) {
+        try record(CleanupState(second: second, end: nil))
+    }
+
+    /// Begins a cleanup of the bases that are stale now, in place of any that is running.
+    ///
+    /// Newer bases are left to the next cleanup, so this one ends however often the store is compacted.
+    public func beginCleanup(at second: Int64) throws(StorageError) {
+        let end = try encoder.isEnabled ? encoder.bases.newestStale() : nil
+        try record(CleanupState(second: second, end: end))
+    }
+
+    /// Replaces the next stale bases of the running cleanup, or finishes it; returns the bytes of values rewritten.
     ///
     /// The newest version of each affected key becomes a new base. The old base is removed at once if no older version
-    /// uses it, and otherwise when those versions are compacted. The limits are the same as for `step`.
-    public func replaceStaleBases(limit: Int, pageLoadsMax: Int) throws(StorageError) -> Bool {
-        guard encoder.isEnabled else { return false }
+    /// uses it, and otherwise when those versions are compacted. The limits are exceeded by at most one value.
+    @discardableResult
+    public func continueCleanup(
+        limit: Int, bytesMax: Int = FormatConverter.bytesPerStepMax, pageLoadsMax: Int
+    ) throws(StorageError) -> Int {
+        guard let end = cleanup.end else { return 0 }
         let loads = connection.pageLoads
         var (count, bytes) = (0, 0)
         repeat {
-            guard let (base, key) = try encoder.bases.takeStale() else { return false }
+            guard encoder.isEnabled, let (base, key) = try encoder.bases.takeStale(through: end)
+            else {
+                try record(CleanupState(second: cleanup.second, end: nil))
+                break
+            }
             bytes += try replace(base, of: key)
             count += 1
-        } while count < limit && bytes < Self.bytesPerStepMax
-            && connection.pageLoads - loads < pageLoadsMax
-        return true
+        } while count < limit && bytes < bytesMax && connection.pageLoads - loads < pageLoadsMax
+        return bytes
+    }
+
+    private func record(_ new: CleanupState) throws(StorageError) {
+        try table.record(new)
+        cleanup = new
     }
 
     /// Makes the key's newest version a base if it still uses `base`; returns the number of bytes rewritten.

@@ -1,4 +1,4 @@
-// FormatTable.swift: the rows of `meta` that record the store's format and any conversion in progress.
+// FormatTable.swift: the rows of `meta` that record the store's format, and the progress of rewriting its values.
 // Belongs here: reading and writing them. Never here: converting values (FormatConverter.swift).
 // The row `format` holds 1 for format 1 (plain values), 2 for format 1 with auth enabled, and N + 1 for a later format
 // N. A release refuses to open a store whose number it does not know.
@@ -13,6 +13,17 @@ public struct FormatState: Equatable, Sendable {
     public var isUndecided: Bool
     /// The revision of the next value to convert; nil if no conversion is in progress.
     public var cursor: PackedRevision?
+}
+
+/// The schedule and the progress of the cleanup, which replaces stale bases; 0.10.0 and earlier ignore both.
+public struct CleanupState: Equatable, Sendable {
+    /// When the last cleanup began, or else the first compaction, in seconds since 1970; nil before that.
+    public var second: Int64?
+    /// The newest base that the running cleanup replaces; nil if none is running.
+    var end: Int64?
+
+    /// Whether a cleanup has begun and not finished.
+    public var isRunning: Bool { end != nil }
 }
 
 /// Reads and writes the format; writes are part of the caller's transaction.
@@ -88,6 +99,16 @@ public struct FormatTable {
         guard try meta.value(.formatTarget) != nil else { return }
         try meta.remove(.formatTarget)
         try setPlain(hasAuth: try meta.value(.authEnabled) != nil)
+    }
+
+    func cleanup() throws(StorageError) -> CleanupState {
+        CleanupState(second: try meta.value(.cleanupTime), end: try meta.value(.cleanupEnd))
+    }
+
+    func record(_ cleanup: CleanupState) throws(StorageError) {
+        if let second = cleanup.second { try meta.set(.cleanupTime, to: second) }
+        guard let end = cleanup.end else { return try meta.remove(.cleanupEnd) }
+        try meta.set(.cleanupEnd, to: end)
     }
 
     /// If the store has format 1, sets the row `format` to 2 with auth enabled and to 1 without, as every release does.

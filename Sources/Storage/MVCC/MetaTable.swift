@@ -13,6 +13,10 @@ public struct MetaTable {
         case formatCursor = "format_cursor"
         /// Present in a new cluster until its leader has chosen a format that all initial members support.
         case formatUndecided = "format_undecided"
+        /// When the last cleanup of stale bases began, in seconds since 1970 (`CleanupState`).
+        case cleanupTime = "cleanup_time"
+        /// The newest stale base that the running cleanup replaces; absent if none is running.
+        case cleanupEnd = "cleanup_end"
         /// The compacted main revision; absent on a store never compacted (Rules.md C2).
         case compacted
         /// The first packed revision that the running compaction has not finished; absent if none is running.

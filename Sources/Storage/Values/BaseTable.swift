@@ -12,6 +12,7 @@ final class BaseTable {
     private let deleteBase: Statement
     private let insertStale: Statement
     private let firstStale: Statement
+    private let lastStale: Statement
     private let deleteStale: Statement
 
     static func create(on connection: Connection) throws(StorageError) {
@@ -30,7 +31,9 @@ final class BaseTable {
         deleteBase = connection.statement("DELETE FROM value_base WHERE rev = ?")
         insertStale = connection.statement(
             "INSERT OR IGNORE INTO value_stale SELECT ?1, key FROM log WHERE rev = ?1")
-        firstStale = connection.statement("SELECT base, key FROM value_stale ORDER BY base LIMIT 1")
+        firstStale = connection.statement(
+            "SELECT base, key FROM value_stale WHERE base <= ? ORDER BY base LIMIT 1")
+        lastStale = connection.statement("SELECT base FROM value_stale ORDER BY base DESC LIMIT 1")
         deleteStale = connection.statement("DELETE FROM value_stale WHERE base = ?")
     }
 
@@ -66,8 +69,15 @@ final class BaseTable {
         try insertStale.run()
     }
 
-    /// Removes the oldest base from the stale list and returns it.
-    func takeStale() throws(StorageError) -> (base: Int64, key: [UInt8])? {
+    /// The newest base in the stale list; nil if the list is empty.
+    func newestStale() throws(StorageError) -> Int64? {
+        defer { lastStale.reset() }
+        return try lastStale.step() ? lastStale.integer(0) : nil
+    }
+
+    /// Removes the oldest base from the stale list and returns it, unless it is newer than `end`.
+    func takeStale(through end: Int64) throws(StorageError) -> (base: Int64, key: [UInt8])? {
+        firstStale.bind(1, end)
         let found =
             try firstStale.step() ? (firstStale.integer(0), Array(firstStale.bytes(1))) : nil
         firstStale.reset()

@@ -104,32 +104,6 @@ import Testing
     }
 
     @Test(
-        "a stale base goes within an hour, or at once with a defragmentation",
-        arguments: [true, false])
-    func staleBases(defragments: Bool) throws {
-        let rig = try started()
-        for tail in ["old", "new"] {
-            _ = rig.ask(.put(PutRequest(key: "k", value: Bytes(Self.noise + Array(tail.utf8)))))
-        }
-        _ = rig.ask(.compact(CompactionRequest(revision: 3)))
-        idle(rig)
-        #expect(try count("value_stale", in: rig) == 1)
-        if defragments {
-            _ = rig.ask(.defragment)
-        } else {
-            rig.settle(after: ValueRewriting.passMilliseconds)
-        }
-        idle(rig)
-        #expect(
-            try count("value_base WHERE rev = 3 << 20", in: rig) == 1
-                && count("value_base", in: rig) == 1)
-    }
-
-    private static let noise: [UInt8] = (0..<3000 as Range<UInt64>).map {
-        48 + UInt8(($0 &* $0 &* 0x9e37_79b9_7f4a_7c15) >> 58)
-    }
-
-    @Test(
         "entries of format 2 are stored with a kind that 0.5.0 and earlier refuse; a later format is refused here"
     )
     func storedEntries() throws {
