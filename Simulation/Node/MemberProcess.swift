@@ -379,6 +379,10 @@ extension ReplicaSettings {
         heartbeatMilliseconds = setup.heartbeatMilliseconds
         loopCount = setup.loopCount
         compactionBatchLimit = setup.compactionBatch
+        if setup.workloads.contains(where: { $0.kind == .compact && $0["rewrite"] > 0 }) {
+            // Not 1 or 2: the checks for convergence have these periods, and could meet a cleanup's entry each time.
+            cleanupIntervalSeconds = 3
+        }
         if let history = setup.historyMilliseconds {
             autoCompaction = .periodic(.milliseconds(history))
         }

@@ -152,7 +152,7 @@ final class ProcessOutput: ReplicaOutput {
             .repaired,
             .logCorrupt, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
             .format, .batchRepeated, .batchExceedsBudget, .quotaRuleReached, .quotaRuleChanged,
-            .compactionPaused, .readinessChanged:
+            .compactionPaused, .readinessChanged, .cleanedUp:
             break
         }
     }

@@ -41,6 +41,8 @@ enum InternalMark: Int, CaseIterable {
     case quotaRuleReached, quotaUsageCompared, quotaCountsInvalidated
     /// A request or background work failed, and the leader discarded its whole batch.
     case batchDiscarded
+    /// A cleanup of stale bases finished, on schedule or after a defragmentation.
+    case scheduledCleanupDone, requestedCleanupDone
 }
 
 /// Counts how often each coverage mark is reached.
@@ -74,6 +76,8 @@ public final class Marks {
         case .membersChanged: reach(.membersChanged)
         case .removed: reach(.memberRemovedItself)
         case .compacted: reach(.compactionDone)
+        case .cleanedUp(let wasRequested):
+            reach(wasRequested ? InternalMark.requestedCleanupDone : .scheduledCleanupDone)
         case .diskFull(true): reach(.diskWasFull)
         case .quotaReached(true): reach(.quotaUsedUp)
         case .quotaRuleReached: reach(.quotaRuleReached)

@@ -62,6 +62,25 @@ struct SpaceTests {
         }
     }
 
+    @Test("values: stale bases are cleaned up on schedule and on request")
+    func cleanup() throws {
+        let scenario = try ScenarioParser.parse(
+            """
+            duration 6s
+            workload kv clients=2 keys=6 put=100 think=50ms size=600
+            workload compact every=100ms behind=10 rewrite=50
+            """, file: "cleanup.txt")
+        let marks = Marks()
+        for seed in UInt64(1)...4 {
+            let world = SimulationRun.world(scenario, seed: seed)
+            #expect(world.failure == nil, "seed \(seed): \(world.failure?.text ?? "")")
+            marks.add(world.marks)
+        }
+        let reached = marks.named.filter { $0.count > 0 }.map(\.name)
+        #expect(
+            reached.contains("scheduledCleanupDone") && reached.contains("requestedCleanupDone"))
+    }
+
     @Test("large: lists come in parts, and backups are taken meanwhile")
     func parts() throws {
         let scenario = try ScenarioParser.parse(

@@ -41,6 +41,8 @@ package enum ReplicaEvent: Equatable, Sendable {
     case compactionPaused(revision: Int64)
     /// A compaction has removed its last row.
     case compacted(revision: Int64)
+    /// A cleanup, scheduled or requested by an operator, has replaced its last stale base.
+    case cleanedUp(wasRequested: Bool)
     /// The disk is full, or has space again.
     case diskFull(Bool)
     /// More than 80% of the quota is in use.

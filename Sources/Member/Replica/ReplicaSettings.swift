@@ -26,11 +26,13 @@ package struct ReplicaSettings: Sendable {
     package var quorumFirstMilliseconds: UInt64 = 4
     /// Creates a replacement failure detector; only the simulator and the lab set it.
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
-    /// Reads the clocks that timestamp revisions; no decision of Raft depends on them, and nil records none.
+    /// Reads the clocks that timestamp revisions and cleanups, but decide nothing in Raft; nil timestamps no revision.
     package var readClocks: (@Sendable () -> ClockReading)?
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int
     package var compactionSleepMilliseconds: UInt64
+    /// The time between cleanups of stale bases, each of which rewrites the updated values in full.
+    package var cleanupIntervalSeconds: Int64 = 86_400
     var leaseCheckpointTTLMin: Int64
     var leaseCheckpointMilliseconds: UInt64
     package var loopCount: Int

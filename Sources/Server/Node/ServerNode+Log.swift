@@ -81,6 +81,10 @@ extension ServerNode {
                 metadata: ["member": "\(member.idText)", "reason": "\(reason)"])
         case .compacted(let revision):
             logger.info("finished compaction", metadata: ["compact-revision": "\(revision)"])
+        case .cleanedUp(let wasRequested):
+            logger.info(
+                "finished cleanup of overwritten values",
+                metadata: ["trigger": "\(wasRequested ? "defrag" : "schedule")"])
         case .compactionPaused(let revision):
             logger.info(
                 "compaction waits for a snapshot or another long read",

@@ -53,6 +53,7 @@ extension ServerNode {
         settings.compactionBatchLimit = configuration.compactionBatchLimit
         settings.compactionSleepMilliseconds = UInt64(
             max(1, configuration.compactionSleepInterval.milliseconds))
+        settings.cleanupIntervalSeconds = configuration.cleanupInterval.components.seconds
         settings.loopCount = Array(group.makeIterator()).count
         settings.readClocks = { clocks.read() }
         (settings.seed, settings.incarnation) = (.random(in: 0 ... .max), .random(in: 0 ... .max))

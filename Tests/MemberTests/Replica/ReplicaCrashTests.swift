@@ -271,7 +271,8 @@ extension ReplicaEvent {
         case .becameLeader, .leaderChanged, .membersChanged, .corrupt, .repaired, .logCorrupt,
             .otherIncarnation, .logWentBackwards, .removed,
             .transferringLeadership, .readable, .compacted, .quotaNear, .quotaReached, .format,
-            .quotaRuleReached, .quotaRuleChanged, .compactionPaused, .readinessChanged, .movingVote:
+            .quotaRuleReached, .quotaRuleChanged, .compactionPaused, .readinessChanged, .movingVote,
+            .cleanedUp:
             false
         }
     }
