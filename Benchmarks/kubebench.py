@@ -60,6 +60,11 @@ def transaction_ms(line: Line) -> float:
     return total("sum") / total("count") * 1000 if total("count") else math.nan
 
 
+def periodic_mb(line: Line) -> float:
+    """What the load has left for later, as kubeload.py defines it; results of 0.10.0's benchmarks lack it."""
+    return float(sum(line.get("periodic", {}).values())) / 1e6
+
+
 PEER_BYTES = Row("bytes between members", "load", "MB", lambda line: line["traffic"]["peer_bytes"] / 1e6)
 CPU = Row("CPU, all members", "load", "s", lambda line: sum(m["cpu_s"] for m in line["members"]))
 TRANSACTION = Row("mean latency of a transaction in the store", "load", "ms", transaction_ms)
@@ -88,7 +93,8 @@ ROWS = {
         CPU,
         TRANSACTION,
         Row("bytes to disk, all members", "load", "MB",
-            lambda line: sum(m.get("device_bytes", 0) for m in line["members"]) / 1e6),
+            lambda line: sum(m.get("device_bytes", 0) for m in line["members"]) / 1e6 + periodic_mb(line)),
+        Row("of those, for the last compaction and checkpoint, and the cleanup's share", "load", "MB", periodic_mb),
         Row("database of the leader", "load", "MB", lambda line: leader(line)["db_bytes"] / 1e6),
     ],
     "D": [
@@ -150,11 +156,11 @@ def run_shapes(workload: Workload, name: str, binary: Path) -> list[Line]:
 def run_kubeload(workload: Workload, binary: Path, kube_bin: Path, out: Path) -> list[Line]:
     flags = [f"--store-flag={flag}" for flag in os.environ.get("SERVER_FLAGS", "").split()]
     status, _ = execute([HERE / "kubeload.py", "run", "--store", binary, "--kube-bin", kube_bin, "--out", out,
-                         "--images", out, *flags, *workload.arguments.split()])
+                         "--images", out, "--periodic", *flags, *workload.arguments.split()])
     if status:
         return [{"phase": "run", "error": f"kubeload.py exited with status {status}; see the logs in {out}"}]
     result = json.loads((out / "result.json").read_text())
-    line: Line = {"phase": "load"} | result["load"]
+    line: Line = {"phase": "load", "periodic": result["periodic"]} | result["load"]
     del line["series"]  # per-second samples; they stay in the run's own directory
     if failed := result["fill"]["failed"] + line["requests"]["failed"]:
         line["warning"] = f"{failed} API requests failed"

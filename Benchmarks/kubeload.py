@@ -2,7 +2,7 @@
 """kubeload.py: simulates nodes and pods against a real kube-apiserver, and measures the resource use of its store.
 Belongs here: the objects, the request schedule and the counters. Never here: ratios between servers (kubebench.py).
 
-    kubeload.py run --store PATH --kube-bin DIR --out DIR [--faults N] [--images DIR [--disk MODEL]]
+    kubeload.py run --store PATH --kube-bin DIR --out DIR [--faults N] [--images DIR [--disk MODEL] [--periodic]]
     kubeload.py table DIR...
 
 The store is any program that takes etcd's flags. Three members run with TLS. Phases:
@@ -11,6 +11,13 @@ The store is any program that takes etcd's flags. Three members run with TLS. Ph
   fill    creates nodes, long-running pods, config maps and secrets; controller manager and scheduler are stopped
   load    a fixed schedule of requests, the same for every store (it is derived from --seed)
   faults  the same load plus frequent small requests, while the leader is killed or paused
+
+With --periodic, the bytes of the work that the load has left for later are measured too, in place of the faults:
+
+  compaction  of the history that the API server has not compacted yet, because it stays one interval behind
+  checkpoint  a clean stop of the members, and a sync; Martlet otherwise keeps changed pages for up to five minutes
+  cleanup     Martlet's cleanup of overwritten values with its checkpoint, started by a defragmentation, and weighted
+              by the load's share of the default interval; etcd has none, and is not charged for a defragmentation
 
 Needs root, openssl, ip, nft and unshare. It runs in its own network and mount namespaces, and everything listens on
 loopback. With --images, each member has its own ext4 file system on a loop device, whose counters give the bytes
@@ -56,6 +63,8 @@ WORDS = ("billing search ledger gateway catalog orders mailer profile session re
          "import export report cache index upload review notify payment stock audit policy").split()
 JSON, MERGE = "application/json", "application/strategic-merge-patch+json"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
+# The devices are quiet if they take fewer bytes in two seconds, which allows for the expiry of events.
+QUIET_BYTES = 500_000
 
 T = TypeVar("T")
 Object = dict[str, Any]
@@ -129,11 +138,13 @@ class Member(Process):
         connection.request("POST", path, json.dumps(body))
         return json.loads(connection.getresponse().read())
 
+    def device_stat(self) -> list[int]:
+        return [int(w) for w in self.device.read_text().split()] if self.device else []
+
     def counters(self) -> dict[str, float]:
         io = self.fields("io")
         found = {"cpu_s": self.cpu(), "write_bytes": io["write_bytes"], "wchar": io["wchar"]}
-        if self.device:
-            stat = [int(w) for w in self.device.read_text().split()]
+        if stat := self.device_stat():
             found |= {"device_bytes": stat[6] * 512, "device_writes": stat[4], "device_flushes": stat[15]}
         return found
 
@@ -549,22 +560,65 @@ def measure(members: list[Member], server: Process, player: Player, seconds: flo
     return result
 
 
+def periodic(members: list[Member], args: argparse.Namespace) -> dict[str, float]:
+    """The bytes to all devices for the work that the load has left for later. Stops the members."""
+    def written() -> float:
+        sh("sync", "-f", *(m.home for m in members))
+        return sum(m.device_stat()[6] for m in members) * 512
+
+    def is_quiet() -> bool:
+        before = written()
+        time.sleep(2)
+        return written() - before < QUIET_BYTES
+
+    def stop() -> None:
+        leader = find_leader(members)
+        for member in sorted(members, key=lambda m: m is leader):  # the leader last, so that there is no election
+            member.stop(120)
+            if member.status not in (0, -signal.SIGTERM):  # etcd raises the signal again when it has stopped
+                raise SystemExit(f"a member did not stop cleanly: see {member.log}")
+
+    def maintain(path: str, body: Object) -> None:
+        if "code" in (response := find_leader(members).gateway(path, body)):
+            raise SystemExit(f"{path}: {response}")
+        wait_for("end of the writes", is_quiet, 600)
+    start = sum(m.counters()["device_bytes"] for m in members)
+    revision = members[0].gateway("/v3/kv/put", {"key": "eA=="})["header"]["revision"]
+    maintain("/v3/kv/compaction", {"revision": revision, "physical": True})
+    compacted = written()
+    stop()
+    result = {"compaction": compacted - start, "checkpoint": written() - compacted, "cleanup": 0}
+    if not sh(args.store, "--version").startswith("etcd"):
+        interval = 86400 if "--martlet-cleanup-interval" in sh(args.store, "--help") else 3600
+        for member in members:
+            member.start()
+        wait_for("leader", lambda: all(m.metrics()["etcd_server_has_leader"] for m in members), 120)
+        wait_for("end of the writes", is_quiet, 600)
+        start = written()
+        maintain("/v3/maintenance/defragment", {})
+        stop()
+        result["cleanup"] = (written() - start) * (args.load % interval) / interval
+    return result
+
+
+def find_leader(members: list[Member]) -> Member:
+    return wait_for("leader", lambda: next((m for m in members if m.metrics()["etcd_server_is_leader"]), None), 30)
+
+
 def faults(members: list[Member], player: Player, cluster: Cluster, args: argparse.Namespace,
            window: float = 20) -> list[Object]:
     """Each round has three windows: no fault; the leader is killed and restarted after 10 s; the leader is paused."""
-    def find_leader() -> Member:
-        return wait_for("leader", lambda: next((m for m in members if m.metrics()["etcd_server_is_leader"]), None), 30)
     start, kinds, windows = time.monotonic() + 4, ["none", "kill", "freeze"] * args.faults, []
     end = start + window * len(kinds)
     cluster.play_load(start, end)
     cluster.play_probes(start, end)
     for i, kind in enumerate(kinds):
         time.sleep(max(0, start + i * window - 3 - time.monotonic()))
-        if args.stacked and find_leader() is members[0]:  # never fault the API server's only member
+        if args.stacked and find_leader(members) is members[0]:  # never fault the API server's only member
             other = members[1].gateway("/v3/maintenance/status", {})["header"]["member_id"]
             members[0].gateway("/v3/maintenance/transfer-leadership", {"targetID": other})
         time.sleep(max(0, start + i * window - time.monotonic()))
-        leader = find_leader()
+        leader = find_leader(members)
         windows.append((kind, time.monotonic(), leader.n))
         if kind == "kill":
             leader.kill()
@@ -592,6 +646,8 @@ def faults(members: list[Member], player: Player, cluster: Cluster, args: argpar
 def run(args: argparse.Namespace) -> None:
     if args.disk and (missing := models.missing() if args.images else "--images"):
         sys.exit(f"--disk needs {missing}")
+    if args.periodic and (args.faults or not args.load or not args.images):
+        sys.exit("--periodic needs --images and a load phase, and excludes --faults")
     if not os.environ.get("KUBELOAD_INSIDE"):
         os.execvpe("unshare", ["unshare", "--net", "--mount", sys.executable, *sys.argv],
                    os.environ | {"KUBELOAD_INSIDE": "1"})
@@ -650,6 +706,9 @@ def run(args: argparse.Namespace) -> None:
             phase("faults", faults(members, player, cluster, args))
             result["failed_renewals"] = cluster.failed_renewals
         phase("end", {"exited": [p.log.name for p in [*members, server] if p.child.poll() is not None]})
+        if args.periodic:
+            server.kill()
+            phase("periodic", periodic(members, args))
     finally:
         for process in [*others, *members]:
             process.kill()
@@ -724,6 +783,7 @@ def table(args: argparse.Namespace) -> None:
         return ", ".join(f"{w[key]:.0f}" for w in r["faults"] if w["fault"] == kind)
     phase("idle")
     phase("load")
+    row("MB to the device for periodic work afterward, per member", lambda r: sum(r["periodic"].values()) / 3e6)
     head("faults, by round")
     for kind in ("none", "kill", "freeze"):
         for key in ("n", "server_errors", "not_ready", "over_250ms", "over_1s", "max_ms"):
@@ -742,6 +802,7 @@ def main() -> None:
     one.add_argument("--images", type=Path, help="directory for the members' disk images; without it they share --out")
     one.add_argument("--disk", type=models.parse, help=f"model for the disk images: {models.CHOICES}")
     one.add_argument("--stacked", action="store_true", help="give the API server only one member, as kubeadm does")
+    one.add_argument("--periodic", action="store_true", help="measure the work that the load has left for later")
     one.add_argument("--keep", action="store_true", help="keep the data directories")
     for name, default, text in (
             ("idle", 60, "seconds of the idle phase"), ("load", 180, "seconds of the load phase"),
