@@ -82,6 +82,7 @@ package struct OpenedStore {
         if try Self.redo(log, pages, from: first, through: committed) { try pages.finishRecovery() }
         let rest = try Self.read(
             log, from: pages.committedState.logIndex.next, through: LogIndex(recovered.lastIndex))
+        log.dropCache()
         entries = try rest.map { (entry) throws(StorageError) in try Entry(entry) }
         base = EntryID(term: Term(pages.committedState.term), index: pages.committedState.logIndex)
         incarnation = try LoopStore(pages: pages) { _ in }.incarnation()

@@ -2,6 +2,8 @@
 // Belongs here: constants. Never here: what happens when a limit is reached (LogStore+Append.swift).
 // Docs.docc/WAL.md repeats the limits that are part of the format.
 
+import Glibc
+
 /// The limits of the log, in bytes unless the name says otherwise.
 ///
 /// Memory use: queued and in-flight records (at most `queueBytesMax` plus one append), one read buffer, and 8 bytes per
@@ -11,6 +13,8 @@ public enum LogLimits {
     public static let sectorBytes = 512
     /// The unit in which file systems read and write files; writes to the log are padded to end on a multiple of it.
     static let blockBytes = 4096
+    /// The largest unit of the page cache: a huge page, which is what one page of 8-byte page table entries maps.
+    static let folioBytesMax = Int(getpagesize()) / 8 * Int(getpagesize())
     /// The default size of a segment (one file of the log); large, because starting each one costs an extra fsync.
     public static let segmentBytes = 64 << 20
     /// The smallest segment that is accepted, for tests.

@@ -54,12 +54,19 @@ extension LogStore {
             if StorageBug.startNeedsSpace.isPlanted { _ = try store.prepareSpare() }
         #endif
         if found.spares.isEmpty || !found.retired.isEmpty { store.isHousekeepingRequested = true }
-        for segment in found.segments + found.spares { segment.file.dropCache() }
         let recovered = RecoveredLog(
             hardState: found.hardState, firstIndex: found.table.base + 1,
             lastIndex: found.table.last, termBeforeFirst: found.table.baseTerm,
             checkpointIntent: found.intent, tornTail: found.tornTail, corruption: found.corruption)
         return (store, recovered)
+    }
+
+    /// Evicts what `open` and replay have read from the page cache; call it after replay, and before appending.
+    ///
+    /// Bulk reads leave large folios there, and a small frame would make the kernel write a whole one.
+    package func dropCache() {
+        let all = withLock { [segments.retired, segments.inUse, segments.spares] }
+        for segment in all.joined() { segment.file.dropCache() }
     }
 
     private static func recoverSegments(
@@ -253,7 +260,8 @@ extension LogStore {
             repeating: 0, count: (before + bytes.count + block - 1) / block * block)
         try file.read(into: &blocks, at: UInt64(offset - before))
         blocks = blocks.prefix(before) + bytes + blocks.dropFirst(before + bytes.count)
-        file.dropCache()
+        // Replay needs the earlier blocks, but the kernel evicts only folios that lie wholly within the range.
+        file.dropCache(from: UInt64(offset - offset % LogLimits.folioBytesMax))
         try file.rewriteAndSync(blocks, at: UInt64(offset - before))
     }
 
