@@ -17,6 +17,7 @@ extension SimulatedDisk {
     package var isHealthy: Bool { locked { !injector.isSuspect && injector.operationsLeft == nil } }
 
     package var reads: Int { locked { readCount } }
+    package var bytesRead: Int { locked { readByteCount } }
 
     /// The mutations so far, including failed ones; a seeded disk runs for too long to record them.
     package var operations: [DiskOperation] { locked { injector.operations } }

@@ -16,6 +16,7 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     var generation = 0
     var powerLossCount = 0
     fileprivate(set) var readCount = 0
+    fileprivate(set) var readByteCount = 0
 
     /// Creates an empty disk that fails only as a test tells it to.
     ///
@@ -173,6 +174,7 @@ private final class SimulatedFile: DiskFile, @unchecked Sendable {
             guard let count = inode.contents.read(into: buffer, at: Int(offset)) else {
                 throw ScriptedFault.ioError.error(path, "read")
             }
+            disk.readByteCount += count
             return count
         }
     }

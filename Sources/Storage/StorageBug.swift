@@ -5,6 +5,8 @@
     package enum StorageBug: String, CaseIterable, Sendable {
         /// The log is written and never synced.
         case logNotSynced
+        /// Frames are written beyond the log's stored bound, where recovery does not search for them.
+        case logPassesBound
         /// Pages are not compared with their checksums when they are read.
         case pageChecksumIgnored
         /// A page that the disk fails to read is reported as corrupt.

@@ -61,6 +61,7 @@ extension LogStore {
         let salt = salt
         let written = LogFrameHeader.bytes + body
         let padding = Self.paddingBytes(after: segment.end + written, size: segment.size)
+        try ensureBound(beyond: segment.end + Self.frameBytes(body), in: segment)
         try runWrite { () throws(DiskError) in
             try outgoing.withFrame(end: end, padding: padding) { (bytes) throws(DiskError) in
                 let frame = UnsafeMutableRawBufferPointer(rebasing: bytes[..<written])
@@ -185,9 +186,11 @@ extension LogStore {
         sectors.withUnsafeMutableBytes { header.encode(to: $0) }
         let head = Self.headFrame(of: segment, salt: salt, hardState: hardState, intent: intent)
         sectors.append(contentsOf: head)
+        let end = segment.end + Self.frameBytes(head.count - LogFrameHeader.bytes)
+        try ensureBound(beyond: end, in: segment)
         try runWrite { () throws(DiskError) in try file.write(sectors, at: 0) }
         try runSync(file)
-        segment.end += Self.frameBytes(head.count - LogFrameHeader.bytes)
+        segment.end = end
         monitor.lock()
         defer { monitor.unlock() }
         segments.activate(segment)
@@ -232,7 +235,7 @@ extension LogStore {
     }
 
     /// Syncs a file; any failure is permanent, because the file's contents on disk are then unknown.
-    private func runSync(_ file: any DiskFile) throws(StorageError) {
+    func runSync(_ file: any DiskFile) throws(StorageError) {
         #if SIMULATION
             if StorageBug.logNotSynced.isPlanted { return }
         #endif

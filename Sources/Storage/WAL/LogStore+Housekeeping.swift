@@ -5,6 +5,9 @@
 internal import BinarySearch
 
 extension LogStore {
+    /// The name of a segment while it is being preallocated.
+    static let scratchName = "spare.tmp"
+
     /// Releases every segment that holds only entries up to `index`.
     ///
     /// Does not block; `housekeep` reclaims the files later. The hard state and the newest checkpoint intent are kept.
@@ -85,7 +88,7 @@ extension LogStore {
         }
     }
 
-    /// Reclaims released segments and preallocates the next segment.
+    /// Renews the bound, reclaims released segments and preallocates the next segment.
     ///
     /// Calls must not overlap. `LogWriter` calls this on a separate thread; a simulator may call it directly.
     ///
@@ -94,6 +97,7 @@ extension LogStore {
     public func housekeep() throws(StorageError) {
         housekeeping.lock()
         defer { housekeeping.unlock() }
+        try renewBound()
         while let segment = try nextRetired() { try reclaim(segment) }
         try recordLastSegment()
         guard withLock({ segments.wantsSpare() }) else { return }
@@ -153,7 +157,7 @@ extension LogStore {
     /// A file system that cannot reserve space gets zeros instead, so that no write to the log runs out of space.
     /// - Parameter kept: bytes that must stay free on the disk.
     func prepareSpare(leaving kept: UInt64 = 0) throws(StorageError) -> LogSegment {
-        let scratch = directory + "/prepare.tmp"
+        let scratch = "\(directory)/\(Self.scratchName)"
         let writtenEnd: Int
         do throws(DiskError) {
             writtenEnd = try fillScratch(scratch, leaving: kept)

@@ -15,6 +15,9 @@ struct RecoveredState {
     /// Old segments to remove: a corrupt one and all before it, whose entries the database already contains.
     var retired: [LogSegment] = []
     var corruption: StorageError?
+    /// The bound that limited the search for frames; nil after a full scan.
+    var bound: LogBound.Stored?
+    var wasBoundWrong = false
 }
 
 extension LogStore {
@@ -33,9 +36,19 @@ extension LogStore {
             // Sync even if the directory existed: the process that created it may have crashed before syncing.
             try disk.syncDirectory(parent(of: directory))
         }
-        var found = RecoveredState()
-        try recoverSegments(disk, directory, options, checkpointed, &found)
-        try onDisk { () throws(DiskError) in try disk.syncDirectory(directory) }
+        var found = RecoveredState(bound: LogBound.read(disk, directory))
+        do throws(StorageError) {
+            try recoverSegments(disk, directory, options, checkpointed, &found)
+        } catch {
+            guard case .corrupt = error, found.bound != nil else { throw error }
+            // Nothing has been changed yet. The bound may be what is wrong, so a full scan decides.
+            found = RecoveredState(wasBoundWrong: true)
+            try recoverSegments(disk, directory, options, checkpointed, &found)
+        }
+        try onDisk { () throws(DiskError) in
+            if found.bound == nil { try disk.remove("\(directory)/\(LogBound.fileName)") }
+            try disk.syncDirectory(directory)
+        }
         let payloadMax = LogLimits.payloadBytesMax(segmentBytes: options.segmentBytes)
         guard (found.intent?.count ?? 0) <= payloadMax else {
             throw .incompatible(
@@ -53,7 +66,8 @@ extension LogStore {
         #if SIMULATION
             if StorageBug.startNeedsSpace.isPlanted { _ = try store.prepareSpare() }
         #endif
-        if found.spares.isEmpty || !found.retired.isEmpty { store.isHousekeepingRequested = true }
+        store.isHousekeepingRequested =
+            found.spares.isEmpty || !found.retired.isEmpty || store.bound.isRenewalDue
         let recovered = RecoveredLog(
             hardState: found.hardState, firstIndex: found.table.base + 1,
             lastIndex: found.table.last, termBeforeFirst: found.table.baseTerm,
@@ -74,8 +88,15 @@ extension LogStore {
         _ found: inout RecoveredState
     ) throws(StorageError) {
         let names = try onDisk { () throws(DiskError) in try disk.list(directory) }
-        let scans = try openSegments(disk, directory, names)
+        var scans = try openSegments(disk, directory, names)
         let lastUsed = scans.lastIndex { $0.header != nil }
+        if let lastUsed, let bound = found.bound?.value, bound.salt == scans[lastUsed].header?.salt,
+            scans[lastUsed...].allSatisfy({ $0.size == options.segmentBytes })
+        {
+            for position in lastUsed..<scans.count { scans[position].limitSearch(to: bound) }
+        } else {
+            found.bound = nil
+        }
         let used = lastUsed.map { scans[...$0] } ?? []
         var unused = Array(scans[used.count...])
         try checkOrder(used)
@@ -94,7 +115,8 @@ extension LogStore {
                 let corrupt = LogSegment(
                     sequence: scan.sequence, file: scan.file, size: scan.size, isCorrupt: true)
                 found = RecoveredState(
-                    retired: found.retired + found.segments + [corrupt], corruption: error)
+                    retired: found.retired + found.segments + [corrupt], corruption: error,
+                    bound: found.bound, wasBoundWrong: found.wasBoundWrong)
             }
         }
         try keepSpares(disk, directory, options, unused, after: used.last?.sequence, &found)
@@ -265,7 +287,7 @@ extension LogStore {
         try file.rewriteAndSync(blocks, at: UInt64(offset - before))
     }
 
-    /// Keeps the consecutive, fully readable unused segments as spares, and deletes the rest.
+    /// Keeps the consecutive unused segments without a read error as spares, and deletes the rest.
     ///
     /// A segment that has a first frame but lost its header in a power failure is deleted too. If it were reused, a
     /// second power failure could persist the new header but not the new first frame. Recovery would then accept the
@@ -293,7 +315,7 @@ extension LogStore {
                 try disk.remove(path)
                 if !surplus.isEmpty { try disk.syncDirectory(directory) }
             }
-            try disk.remove(directory + "/prepare.tmp")
+            try disk.remove("\(directory)/\(scratchName)")
         }
     }
 
@@ -304,7 +326,8 @@ extension LogStore {
 
     /// Whether a log creates files of this name.
     public static func creates(_ name: String) -> Bool {
-        isSegment(name) || name == "prepare.tmp" || lastSegment(ofName: name) != nil
+        isSegment(name) || name == scratchName || name == LogBound.fileName
+            || lastSegment(ofName: name) != nil
     }
 
     private static func parent(of path: String) -> String {

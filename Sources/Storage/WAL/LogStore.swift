@@ -21,6 +21,8 @@ public final class LogStore: @unchecked Sendable {
     let options: LogOptions
     /// The random number in every frame header; from `options` for a new log, otherwise read from disk.
     let salt: UInt64
+    /// Whether opening found frames beyond the stored bound, as in a copy of a running member's files.
+    package let wasBoundWrong: Bool
 
     /// Guards the mutable state below; never held across disk I/O.
     let monitor = Monitor()
@@ -30,6 +32,10 @@ public final class LogStore: @unchecked Sendable {
     let housekeepingDue = MonitorCondition()
     /// Held across the disk I/O that preallocates or reclaims segments; acquired before `monitor`.
     let housekeeping = Monitor()
+    /// Held across the disk I/O that renews the bound; acquired after `housekeeping` and before `monitor`.
+    let boundRenewal = Monitor()
+    /// Open whenever it may hold a bound, so that a renewal needs no file descriptor; guarded by `boundRenewal`.
+    var boundFile: (any DiskFile)?
 
     var submitted: SubmittedWrites
 
@@ -38,6 +44,7 @@ public final class LogStore: @unchecked Sendable {
     var savedHardState: LogHardState
     var savedIntent: [UInt8]?
     var segments: LogSegments
+    var bound: BoundProgress
 
     // What wakes or stops the writer and the housekeeper.
     var failure: StorageError?
@@ -65,6 +72,9 @@ public final class LogStore: @unchecked Sendable {
         savedHardState = found.hardState
         savedIntent = found.intent
         segments = LogSegments(found)
+        bound = BoundProgress(found, isRecorded: options.recordsBound)
+        boundFile = found.bound?.file
+        wasBoundWrong = found.wasBoundWrong
     }
 
     @inline(__always)

@@ -70,6 +70,8 @@ public struct LogOptions: Equatable, Sendable {
     public var salt: UInt64
     /// Whether a marker file records the newest segment, so that the loss of that segment is detected.
     public var recordsLastSegment = false
+    /// Whether a file records how far frames may reach, so that opening reads less; an existing one is always renewed.
+    public var recordsBound = false
 
     /// Creates options; only the salt has no default.
     public init(

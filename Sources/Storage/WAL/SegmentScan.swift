@@ -21,6 +21,11 @@ struct SegmentScan {
     private var failure: DiskError?
     private var window: [UInt8] = []
     private var windowStart = 0
+    /// The offset that no frame passes according to the log's bound; nil if frames may be anywhere.
+    private var boundEnd: Int?
+
+    /// Where the search for frames ends; a file with one unreadable block is examined for more.
+    private var searchEnd: Int { unreadable.isEmpty ? boundEnd ?? size : size }
 
     init(file: any DiskFile, sequence: UInt64) throws(StorageError) {
         self.file = file
@@ -36,6 +41,11 @@ struct SegmentScan {
             throw .incompatible(file: path, found: "log format \(version)")
         case .none: header = nil
         }
+    }
+
+    /// Skips the part of the file that is beyond `bound`.
+    mutating func limitSearch(to bound: LogBound) {
+        boundEnd = bound.bytes(ofSegment: sequence, size: size)
     }
 
     /// Throws the disk's error if this range, which `fill` must have loaded, overlaps an unreadable block.
@@ -127,8 +137,9 @@ struct SegmentScan {
     /// Unreadable blocks are assumed to hold no frame, except at the offset where the next frame would start. Frames
     /// are contiguous, so a later frame would be exactly there, and that offset must be readable.
     mutating func checkNothingFollows(_ stop: Int) throws(StorageError) {
+        try checkBound(stop)
         var offset = stop + LogLimits.sectorBytes
-        while offset + LogFrameHeader.bytes <= size {
+        while offset + LogFrameHeader.bytes <= searchEnd {
             if let later = try frameHeader(at: offset), header == nil || later.salt == header?.salt
             {
                 throw .corrupt(
@@ -143,6 +154,14 @@ struct SegmentScan {
         try checkReadable(next, LogFrameHeader.bytes)
     }
 
+    /// Verifies that the frames before `stop`, and a torn one there, are within the bound.
+    private mutating func checkBound(_ stop: Int) throws(StorageError) {
+        guard let boundEnd else { return }
+        let tornBytes = Int(try tornTail(at: stop)?.bytes ?? 0)
+        guard header != nil || tornBytes > 0, stop + tornBytes > boundEnd else { return }
+        throw .corrupt(file: path, offset: UInt64(stop), reason: "a frame beyond the bound")
+    }
+
     /// Verifies that a file without a header was never in use, by checking that it has no second frame.
     ///
     /// A first frame proves nothing: it is written with the header, and a crash may have persisted only the frame.
@@ -155,7 +174,7 @@ struct SegmentScan {
         }
     }
 
-    /// Whether an unused file can serve as a spare: it is fully readable and has no first frame left by a crash.
+    /// Whether an unused file can serve as a spare: no read failed, and it has no first frame left by a crash.
     func isUsableAsSpare() throws(StorageError) -> Bool {
         var scan = self
         return try scan.frameHeader(at: LogLimits.sectorBytes) == nil && scan.unreadable.isEmpty
@@ -183,7 +202,7 @@ struct SegmentScan {
     private mutating func fill(_ offset: Int, _ count: Int) throws(StorageError) -> Range<Int> {
         let wanted = min(count, max(0, size - offset))
         if offset < windowStart || offset + wanted > windowStart + window.count {
-            let length = min(max(wanted, LogLimits.chunkBytes), size - offset)
+            let length = max(wanted, min(LogLimits.chunkBytes, searchEnd - offset))
             if window.count != length { window = [UInt8](repeating: 0, count: length) }
             let file = file
             do throws(DiskError) {

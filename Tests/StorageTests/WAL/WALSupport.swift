@@ -56,12 +56,15 @@ final class WALRun {
     static let directory = "wal"
     static let options = LogOptions(salt: 0x1234_5678_9abc_def0, segmentBytes: 8 << 10)
 
-    init(disk: SimulatedDisk) {
+    private var options = WALRun.options
+
+    init(disk: SimulatedDisk, recordsBound: Bool = false) {
+        options.recordsBound = recordsBound
         self.disk = disk
     }
 
     func open() throws(StorageError) {
-        let opened = try LogStore.open(disk: disk, directory: Self.directory, options: Self.options)
+        let opened = try LogStore.open(disk: disk, directory: Self.directory, options: options)
         store = opened.store
         recovered = opened.recovered
     }
