@@ -170,7 +170,7 @@ def log_bytes(server) -> int:
             return file.stat().st_size
         except FileNotFoundError:
             return 0
-    return sum(map(size, (server.data_dir / "log").iterdir()))
+    return sum(map(size, (server.data_dir / "log").glob("*.wal")))
 
 
 @pytest.mark.martlet

@@ -31,10 +31,11 @@ package struct OpenedStore {
     ///   - seed: the salt for the checksums of a newly created log.
     ///   - segmentBytes: the size of new segments of the log.
     ///   - recordsLastSegment: whether a marker file names the newest log segment, so that its loss is detected.
+    ///   - recordsBound: whether a file records how far the log may reach, so that the next start reads less.
     package init(
         directory: DataDirectory, disk: any Disk, seed: UInt64,
         segmentBytes: Int = Storage.LogLimits.segmentBytes, recordsLastSegment: Bool = false,
-        options: PageStoreOptions = PageStoreOptions()
+        recordsBound: Bool = false, options: PageStoreOptions = PageStoreOptions()
     ) throws(StorageError) {
         directoryPath = directory.path
         let found: RecoveredLog
@@ -42,6 +43,7 @@ package struct OpenedStore {
             salt: seed, segmentBytes: segmentBytes, queueBytesMax: ReplicaLimits.logQueueBytesMax,
             freeBytesKept: DiskSpaceMonitor.reserveBytes)
         logOptions.recordsLastSegment = recordsLastSegment
+        logOptions.recordsBound = recordsBound
         (log, found) = try LogStore.open(
             disk: disk, directory: directory.logPath, options: logOptions,
             checkpointed: try PageStore.storedIndex(disk: disk, directory: directory.path))

@@ -120,7 +120,7 @@ extension ServerNode {
         try storing(in: directory) { () throws(StorageError) in
             try OpenedStore(
                 directory: directory, disk: disk, seed: settings.seed, recordsLastSegment: true,
-                options: settings.memory.pageOptions)
+                recordsBound: true, options: settings.memory.pageOptions)
         }
     }
 
