@@ -116,7 +116,7 @@ final class MemberProcess: MemberHost {
         clientMemory = ClientMemory(capacity: budget.clientBytes)
         store = try OpenedStore(
             directory: dataDirectory, disk: node.disk, seed: seed, segmentBytes: setup.segmentBytes,
-            options: PageStoreOptions(setup, within: budget))
+            recordsBound: setup.recordsLogBound, options: PageStoreOptions(setup, within: budget))
         node.hasParticipated = !store.isBlank
         var settings = ReplicaSettings(identity: node.identity, member: node.ownRow)
         settings.initialMembers = node.initialMembers

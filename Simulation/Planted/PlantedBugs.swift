@@ -119,7 +119,7 @@ public struct PlantedBug: Sendable {
             (["foundsUnasked"], ["bootstrap"]),
             (["foundsAlone", "lostIDKept", "silentRemoved"], ["automatic-membership"]),
             (["logSealedFirst"], ["rolling", "single"]),
-            (["soleVoterUnsaved", "redoSkipsEntry"], ["single"]),
+            (["soleVoterUnsaved", "redoSkipsEntry", "logPassesBound"], ["single"]),
             (["newestDeletionCompacted"], ["compaction"]),
             (
                 [
@@ -343,6 +343,7 @@ public struct PlantedBug: Sendable {
                 "twoPutsRefused",
                 "A transaction that puts two different keys is rejected as a duplicate."
             ),
+            ("logPassesBound", "Frames are written beyond the log's stored bound."),
             ("deletionNeedsSpace", "Deletes are rejected when free space is low."),
             (
                 "quotaCauseForgotten",

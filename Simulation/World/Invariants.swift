@@ -84,6 +84,9 @@ final class Invariants {
         records[machine].end = .zero
         records[machine].checked = 0
         records[machine].pages = 0
+        if process.store.log.wasBoundWrong {
+            world.fail("log bound", "\(process.node.name) wrote frames beyond its log's bound")
+        }
         let corruptFiles = process.node.disk.corruptFiles
         if !corruptFiles.contains(where: { $0.contains("/db") }) { checkFile(process) }
         // Skip a member whose log is corrupt, because votes and acknowledgments are persisted only there. Also skip an

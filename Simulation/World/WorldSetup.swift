@@ -11,6 +11,8 @@ struct WorldSetup {
     let seed: UInt64
     var members = 3
     var segmentBytes = 256 << 10
+    /// A sole member has no other copy of its log's tail; larger clusters cover the full scan.
+    var recordsLogBound: Bool { members == 1 }
     var cacheBytes = 1 << 20
     var electionMilliseconds: UInt64 = 1000
     var heartbeatMilliseconds: UInt64 = 100
