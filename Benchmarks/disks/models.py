@@ -25,6 +25,7 @@ class Disk(NamedTuple):
 
 
 MODELS = {"card": Disk(2000, 4000, 20), "cloud": Disk(330, 1000, 125)}
+READ_US = {"card": 1000, "cloud": 600}
 TITLES = {"card": "SD card", "cloud": "cloud volume"}
 
 
@@ -60,13 +61,15 @@ def build() -> Path:
     return PROGRAM
 
 
-def mount(image: str, target: Path, disk: Disk | None, options: str = "loop") -> None:
+def mount(image: str, target: Path, disk: Disk | None, options: str = "loop",
+          reads: tuple[int, Path] | None = None) -> None:
     """Mounts an image that already has its file system; mkfs on a modelled disk would be slow.
 
     The caller may delete the image at once. Unmounting the target frees it, with the loop device and slowdisk.
+    Reads are delayed only with `reads`: the microseconds per request, and the file in which slowdisk counts them.
     """
     if disk:
-        subprocess.run([str(build()), image, *map(str, disk)], check=True)
+        subprocess.run([str(build()), image, *map(str, (*disk, *(reads or ())))], check=True)
     try:
         subprocess.run(["mount", "-o", options, image, target], check=True)
     finally:
