@@ -17,7 +17,7 @@ package final class StopSignal: @unchecked Sendable {
     package func trigger() {
         monitor.lock()
         triggered = true
-        changed.signal()
+        changed.broadcast()
         interrupt?()
         monitor.unlock()
     }
