@@ -124,9 +124,12 @@ final class ClientSocket {
     /// - Parameters:
     ///   - name: the ALPN protocol name.
     ///   - proxy: an HTTP proxy; if `target` uses TLS, the proxy opens a tunnel and sees only the destination.
+    ///   - context: a context for the same TLS settings and protocol; nil to load their files.
     init(
-        to target: ClientTarget, speaking name: String = "h2", through proxy: ClientTarget? = nil
+        to target: ClientTarget, speaking name: String = "h2", through proxy: ClientTarget? = nil,
+        context: TLSContext? = nil
     ) throws(ClientError) {
+        self.context = context
         descriptor = try Self.dial(proxy ?? target)
         guard let settings = target.tls else { return }
         if let proxy { try openTunnel(to: target, authorization: proxy.proxyAuthorization) }
@@ -246,7 +249,7 @@ final class ClientSocket {
         _ settings: ClientTLS, host: String, speaking name: String
     ) throws(ClientError) {
         do throws(TransportError) {
-            context = try TLSContext(client: settings, speaking: name)
+            if context == nil { context = try TLSContext(client: settings, speaking: name) }
         } catch {
             throw .tls(error)
         }
@@ -290,6 +293,13 @@ final class ClientSocket {
             guard count > 0 else { throw lastError() }
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
         }
+    }
+
+    /// Whether data, EOF or an error arrives in time; it waits no longer than `read` does.
+    func waitForInput(milliseconds: Int64) -> Bool {
+        if let ssl, SSL_pending(ssl) > 0 { return true }
+        var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
+        return poll(&request, 1, Int32(min(milliseconds, Int64(Self.timeoutSeconds) * 1000))) != 0
     }
 
     /// Blocks for data; returns the byte count, 0 if the server closed the connection, or nil after `timeoutSeconds`.

@@ -1,11 +1,29 @@
 // HTTPClient.swift: blocking HTTP/1.1 requests, for command-line tools and member startup.
-// Belongs here: sending requests. Never here: sockets and TLS (ClientSocket.swift), parsing (HTTPResponseReader.swift).
-// Source: RFC 9112. Each request uses its own connection.
+// Belongs here: requests that each use their own connection, and redirects. Never here: the exchange
+// (HTTPConnection.swift), persistent connections (HTTPConnectionPool.swift).
 
 import Calls
 
 /// A blocking HTTP/1.1 client.
 public enum HTTPClient {
+    /// A request and its limits; the fields are described at `request`.
+    package struct Request {
+        let method: String
+        let path: String
+        let headers: [(String, String)]
+        let body: [UInt8]
+        let timeoutsMax: Int
+        let bytesMax: Int?
+
+        package init(
+            _ method: String, _ path: String, headers: [(String, String)], body: [UInt8],
+            timeoutsMax: Int, bytesMax: Int?
+        ) {
+            (self.method, self.path, self.headers, self.body) = (method, path, headers, body)
+            (self.timeoutsMax, self.bytesMax) = (timeoutsMax, bytesMax)
+        }
+    }
+
     /// A complete HTTP response.
     public struct Response: Sendable {
         /// The status code.
@@ -23,7 +41,6 @@ public enum HTTPClient {
 
     /// As in etcd's discovery client.
     private static let redirectsMax = 10
-    private static let chunkBytes = 64 << 10
 
     /// Sends a request and blocks until the response is complete.
     ///
@@ -43,9 +60,11 @@ public enum HTTPClient {
     ) throws(ClientError) -> Response {
         var destination = HTTPDestination(target: target, path: path, headers: headers)
         for _ in 0...redirectsMax {
-            let response = try exchange(
-                with: destination, method, body: body, through: proxy, timeoutsMax: timeoutsMax,
-                reader: HTTPResponseReader(method: method, bytesMax: bytesMax), shouldContinue)
+            let request = Request(
+                method, destination.path, headers: destination.headers, body: body,
+                timeoutsMax: timeoutsMax, bytesMax: bytesMax)
+            let response = try HTTPConnection(to: destination.target, through: proxy)
+                .exchange(request, shouldContinue)
             guard followsRedirects, HTTPDestination.redirectStatuses.contains(response.status)
             else {
                 return response
@@ -54,74 +73,5 @@ public enum HTTPClient {
         }
         throw .protocolError(
             reason: "\(target.authority) redirects more than \(redirectsMax) times")
-    }
-
-    /// Performs one request on a new connection.
-    private static func exchange(
-        with destination: HTTPDestination, _ method: String, body: [UInt8],
-        through proxy: ClientTarget?, timeoutsMax: Int, reader: HTTPResponseReader,
-        _ shouldContinue: () -> Bool
-    ) throws(ClientError) -> Response {
-        let (target, path) = (destination.target, destination.path)
-        let socket = try ClientSocket(to: target, speaking: "http/1.1", through: proxy)
-        // Without a TLS tunnel, a proxy needs the absolute URL to route the request.
-        let requestTarget =
-            proxy != nil && target.tls == nil ? "http://\(target.authority)\(path)" : path
-        var lines = ["\(method) \(requestTarget) HTTP/1.1", "Host: \(target.hostHeader)"]
-        lines += destination.headers.map { "\($0.0): \($0.1)" }
-        if target.tls == nil, let authorization = proxy?.proxyAuthorization {
-            lines.append("Proxy-Authorization: \(authorization)")
-        }
-        lines += ["Content-Length: \(body.count)", "Connection: close", "", ""]
-        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: chunkBytes, alignment: 16)
-        defer { buffer.deallocate() }
-        // A server may respond and close before reading the whole request, so try to read even if sending fails.
-        var fault: ClientError?
-        do throws(ClientError) {
-            for part in [Array(lines.joined(separator: "\r\n").utf8), body] {
-                try send(part, over: socket, by: buffer, shouldContinue)
-            }
-        } catch {
-            fault = error
-        }
-        var timeouts = 0
-        while true {
-            guard shouldContinue() else { throw .connection(reason: "given up") }
-            let count: Int?
-            do throws(ClientError) {
-                count = try socket.read(into: buffer)
-            } catch {
-                throw fault ?? error
-            }
-            guard let count else {
-                timeouts += 1
-                guard timeouts < (fault == nil ? timeoutsMax : 1) else {
-                    throw fault
-                        ?? .connection(
-                            reason: "\(target.authority) does not respond", fault: .timedOut)
-                }
-                continue
-            }
-            guard count > 0 else {
-                if let fault, !reader.hasBegun { throw fault }
-                return try reader.end()
-            }
-            let bytes = UnsafeRawBufferPointer(rebasing: buffer[..<count])
-            if let response = try reader.read(bytes) { return response }
-        }
-    }
-
-    private static func send(
-        _ bytes: [UInt8], over socket: ClientSocket, by buffer: UnsafeMutableRawBufferPointer,
-        _ shouldContinue: () -> Bool
-    ) throws(ClientError) {
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            guard shouldContinue() else { throw .connection(reason: "given up") }
-            let chunk = rest.prefix(buffer.count)
-            buffer.copyBytes(from: chunk)
-            try socket.write(UnsafeRawBufferPointer(rebasing: buffer[..<chunk.count]))
-            rest = rest.dropFirst(chunk.count)
-        }
     }
 }

@@ -18,6 +18,9 @@ final class HTTPResponseReader {
     private var channel: EmbeddedChannel?
     private var response: HTTPClient.Response?
     private var byteCount = 0
+    private var isKeepAlive = false
+    /// Whether the response is complete, no bytes followed it, and the server keeps the connection open.
+    private(set) var allowsReuse = false
 
     /// - Parameter method: the request's method; responses to HEAD and CONNECT have no body.
     init(method: String, bytesMax: Int? = nil) {
@@ -40,10 +43,13 @@ final class HTTPResponseReader {
         while !rest.isEmpty {
             // Feed headers line by line, so that no chunk extends past the end of an interim (1xx) response.
             let lineEnd = response == nil ? rest.firstIndex(of: UInt8(ascii: "\n")) : nil
-            let chunk = rest[..<(lineEnd.map { $0 + 1 } ?? rest.endIndex)]
+            // Feed the last byte alone, which shows whether the response ends before it.
+            let chunk = lineEnd.map { rest[...$0] } ?? rest.prefix(max(1, rest.count - 1))
             rest = rest[chunk.endIndex...]
             let buffer = ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: chunk))
-            if let complete = try parse({ $0.fireChannelRead(buffer) }) { return complete }
+            guard let complete = try parse({ $0.fireChannelRead(buffer) }) else { continue }
+            allowsReuse = isKeepAlive && rest.isEmpty
+            return complete
         }
         return nil
     }
@@ -73,6 +79,9 @@ final class HTTPResponseReader {
                     response = HTTPClient.Response(
                         status: Int(head.status.code), body: [],
                         headers: head.headers.map { ($0.name.lowercased(), $0.value) })
+                    isKeepAlive = head.isKeepAlive && head.status.code != 101
+                    let length = response?.header("content-length").flatMap { Int($0) } ?? 0
+                    response?.body.reserveCapacity(min(max(0, length), bytesMax))
                 case .body(let bytes): response?.body += bytes.readableBytesView
                 case .end: return response
                 }

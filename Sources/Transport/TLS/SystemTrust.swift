@@ -8,6 +8,15 @@ import Glibc
 enum SystemTrust {
     private static let bundle = "/etc/ssl/certs/ca-certificates.crt"
 
+    /// The files and directories that `load` may use.
+    static var paths: [String] {
+        let file = getenv(X509_get_default_cert_file_env()).map { [String(cString: $0)] }
+        let files = file ?? [String(cString: X509_get_default_cert_file()), bundle]
+        let list = getenv(X509_get_default_cert_dir_env()).map { String(cString: $0) }
+        let directories = list ?? String(cString: X509_get_default_cert_dir())
+        return files + directories.split(separator: ":").map { String($0) }
+    }
+
     /// Makes a context trust the system's CAs, or those in `SSL_CERT_FILE` and `SSL_CERT_DIR`.
     static func load(into context: OpaquePointer) throws(TransportError) {
         guard SSL_CTX_set_default_verify_paths(context) == 1 else {
