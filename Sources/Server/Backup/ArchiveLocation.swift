@@ -7,10 +7,12 @@ internal import Machine
 internal import Member
 package import Offline
 internal import Settings
+internal import Synchronization
 
 package enum ArchiveLocation {
     /// The archive's folder, relative to the backup directory or the bucket prefix.
     package static let folder = "archive/"
+    private static let hasReportedThrottling = Atomic<Bool>(false)
 
     /// Lists the archive at `text`, which names a backup directory, a bucket or the archive folder itself.
     @Sendable
@@ -63,7 +65,11 @@ package enum ArchiveLocation {
         let access = try refusingOnError {
             try BucketAccess(ProcessArguments.environment, for: text, read: readText)
         }
-        let bucket = S3Bucket(location, access)
+        var bucket = S3Bucket(location, access)
+        bucket.onThrottling = {
+            guard !hasReportedThrottling.exchange(true, ordering: .relaxed) else { return }
+            Console.warn("martlet: the bucket limits the request rate; continuing more slowly")
+        }
         for warning in bucket.warnings { Console.warn(warning) }
         return { S3Archive(bucket, root: $0) }
     }

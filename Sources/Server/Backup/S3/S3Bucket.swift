@@ -10,10 +10,11 @@ internal import Settings
 internal import Storage
 internal import Transport
 
-/// A client for one prefix in a bucket, with its credentials.
-struct S3Bucket {
+/// A client for one prefix in a bucket, with its credentials and connections, which all copies share.
+struct S3Bucket: Sendable {
     private let target: ClientTarget
-    private let proxy: ClientTarget?
+    private let connections: HTTPConnectionPool
+    private let throttle = S3Throttle()
     /// The bucket's URL path, without a trailing slash.
     private let root: String
     private let region: String
@@ -27,6 +28,8 @@ struct S3Bucket {
     var encryptionHeaders: [(String, String)] = []
     /// Disables retries and shortens timeouts, for callers that retry themselves.
     var failsFast = false
+    /// Called before a request backs off because the bucket has asked for fewer requests.
+    var onThrottling: @Sendable () -> Void = {}
 
     /// The size of one part of a multipart upload, which is held in memory while it is sent.
     var partBytes = 16 << 20
@@ -40,7 +43,7 @@ struct S3Bucket {
         var server = access.target(access.endpoint.url)
         server.host = address.host
         (target, root) = (server, address.path)
-        proxy = access.proxyTarget(for: target)
+        connections = HTTPConnectionPool(to: server, through: access.proxyTarget(for: server))
     }
 
     /// Stores an object with one request.
@@ -140,14 +143,18 @@ struct S3Bucket {
         _ method: String, _ name: String?, _ query: [(name: String, value: String)] = [],
         body: [UInt8] = [], expecting result: String? = nil, stopping: StopSignal
     ) throws(S3Error) -> HTTPClient.Response {
-        var pause = Self.backoffNanosecondsMin
+        throttle.enter()
+        defer { throttle.leave() }
+        var retries = 0
         while true {
             do throws(S3Error) {
-                let response = try sendRequestOnce(
-                    method, name, query, body: body,
-                    timeoutsMax: failsFast || method == "GET"
-                        ? Self.shortTimeoutsMax : Self.timeoutsMax,
-                    stopping: stopping)
+                let response = try throttle.attempt(stopping: stopping) { () throws(S3Error) in
+                    try sendRequestOnce(
+                        method, name, query, body: body,
+                        timeoutsMax: failsFast || method == "GET"
+                            ? Self.shortTimeoutsMax : Self.timeoutsMax,
+                        stopping: stopping)
+                }
                 if let result,
                     !String(decoding: response.body, as: UTF8.self).contains("<\(result)")
                 {
@@ -155,17 +162,25 @@ struct S3Bucket {
                 }
                 return response
             } catch {
-                guard error.isRetryable, !failsFast, pause <= Self.backoffNanosecondsMax else {
-                    throw error
-                }
+                let limit =
+                    error.isThrottling && method == "GET"
+                    ? Self.throttledRetriesMax : Self.retriesMax
+                guard error.isRetryable, !failsFast, retries < limit else { throw error }
+                if error.isThrottling { onThrottling() }
+                let mean = min(Self.backoffNanosecondsMin << retries, Self.backoffNanosecondsMax)
+                // Jitter keeps requests that failed together from returning together.
+                let pause = mean / 100 * UInt64.random(in: 75...125)
                 guard stopping.pause(until: MonotonicClock.nanoseconds + pause) else {
                     throw .stopped
                 }
-                pause *= 2
+                retries += 1
             }
         }
     }
 
+    private static let retriesMax = 5
+    /// Higher, because a restore fails if any one of its thousands of reads does.
+    private static let throttledRetriesMax = 12
     private static let backoffNanosecondsMin: UInt64 = 500_000_000
     private static let backoffNanosecondsMax: UInt64 = 8_000_000_000
 
@@ -200,11 +215,11 @@ struct S3Bucket {
         if firstByteOnly { headers.append(("range", "bytes=0-0")) }
         let response: HTTPClient.Response
         do throws(ClientError) {
-            response = try HTTPClient.request(
-                target, method, query.isEmpty ? path : "\(path)?\(S3Signature.encoded(query))",
-                headers: headers.filter { $0.0 != "host" }, body: body, through: proxy,
-                timeoutsMax: timeoutsMax, bytesMax: DirectoryArchive.fileBytesMax
-            ) { !stopping.isTriggered }
+            let signed = HTTPClient.Request(
+                method, query.isEmpty ? path : "\(path)?\(S3Signature.encoded(query))",
+                headers: headers.filter { $0.0 != "host" }, body: body, timeoutsMax: timeoutsMax,
+                bytesMax: DirectoryArchive.fileBytesMax)
+            response = try connections.send(signed) { !stopping.isTriggered }
         } catch {
             throw stopping.isTriggered ? .stopped : .connection(error)
         }
@@ -213,7 +228,7 @@ struct S3Bucket {
         guard (200..<300).contains(response.status), !hasError else {
             if S3Refusal(response).cause == .staleKey, replacementKey == nil {
                 // Retry with a fresh key, so that a rotated or revoked key does not fail the whole upload.
-                credentials.invalidate()
+                credentials.invalidate(key)
                 let fresh = try credentials.key(stopping: stopping)
                 if fresh != key {
                     return try sendRequestOnce(

@@ -6,7 +6,7 @@ internal import Machine
 internal import Settings
 internal import Synchronization
 
-/// The credentials of one thread's requests.
+/// The credentials of a bucket's requests.
 final class S3Credentials: Sendable {
     private struct State {
         /// The last valid credential source from the AWS config and credentials files.
@@ -18,9 +18,13 @@ final class S3Credentials: Sendable {
 
     /// A key is replaced this long before it expires, or after half of its lifetime if that is later.
     private static let marginSeconds: Int64 = 300
+    /// After a failed refresh, the old key is used for this long before the next attempt.
+    private static let retrySeconds: Int64 = 5
 
     private let access: BucketAccess
     private let state: Mutex<State>
+    /// Held during a refresh, so that concurrent requests share one.
+    private let refreshing = Mutex(())
 
     init(_ access: BucketAccess) {
         self.access = access
@@ -34,6 +38,11 @@ final class S3Credentials: Sendable {
 
     /// Returns the cached key, or fetches a new one if a refresh is due.
     func key(stopping: StopSignal) throws(S3Error) -> AccessKey {
+        try refreshing.withLock { (_) throws(S3Error) in try currentKey(stopping: stopping) }
+    }
+
+    private func currentKey(stopping: StopSignal) throws(S3Error) -> AccessKey {
+        guard !stopping.isTriggered else { throw .stopped }
         let now = WallClock.secondsSince1970
         let cached = state.withLock { $0 }
         if let key = cached.key, now < cached.refreshAt { return key }
@@ -47,14 +56,20 @@ final class S3Credentials: Sendable {
             return key
         } catch {
             // Fall back to the cached key until it expires.
-            if let key = cached.key, now < key.expiry ?? now { return key }
+            if let key = cached.key, let expiry = key.expiry, now < expiry {
+                let retryAt = min(WallClock.secondsSince1970 + Self.retrySeconds, expiry)
+                state.withLock { $0.refreshAt = retryAt }
+                return key
+            }
             guard case .credentials(let reason) = error else { throw error }
             throw .credentials(reason + reloadNote)
         }
     }
 
-    /// Forces the next request to fetch a new key, after the server has rejected the cached one.
-    func invalidate() { state.withLock { $0.refreshAt = 0 } }
+    /// Forces the next request to fetch a new key, unless the rejected one has been replaced already.
+    func invalidate(_ rejected: AccessKey) {
+        state.withLock { if $0.key == rejected { $0.refreshAt = 0 } }
+    }
 
     /// Rereads the AWS files; keeps the last valid source if they are unusable, or if more than the key has changed.
     private func reloadSource() -> CredentialSource {

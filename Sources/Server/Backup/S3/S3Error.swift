@@ -21,6 +21,12 @@ enum S3Error: Error, CustomStringConvertible {
         }
     }
 
+    /// Whether the server works, but asks for fewer requests.
+    var isThrottling: Bool {
+        guard case .refused(let refusal) = self else { return false }
+        return refusal.cause == .slowDown || refusal.status == 429
+    }
+
     var description: String {
         switch self {
         case .connection(let error): "\(error)"
@@ -44,6 +50,8 @@ struct S3Refusal {
         case staleKey
         /// The server is busy or has failed, whatever the HTTP status says; RequestTimeout comes with status 400.
         case temporary
+        /// The request rate is too high.
+        case slowDown
         case other
 
         init(code: String?) {
@@ -55,8 +63,8 @@ struct S3Refusal {
             case "ExpiredToken", "InvalidToken", "InvalidAccessKeyId", "TokenRefreshRequired",
                 "SignatureDoesNotMatch":
                 self = .staleKey
-            case "InternalError", "RequestTimeout", "ServiceUnavailable", "SlowDown":
-                self = .temporary
+            case "InternalError", "RequestTimeout", "ServiceUnavailable": self = .temporary
+            case "SlowDown": self = .slowDown
             default: self = .other
             }
         }
@@ -65,6 +73,8 @@ struct S3Refusal {
     let status: Int
     let cause: Cause
     let isTransient: Bool
+    /// The value of the header `Retry-After`; 0 if it is absent or a date.
+    private(set) var retryAfterSeconds: UInt64 = 0
     /// For display only, such as "AccessDenied: Access Denied".
     let reason: String
 
@@ -82,6 +92,8 @@ struct S3Refusal {
         (status, self.cause) = (response.status, cause)
         isTransient =
             response.status >= 500 || [408, 429].contains(response.status) || cause == .temporary
+            || cause == .slowDown
+        retryAfterSeconds = response.header("retry-after").flatMap { UInt64($0) } ?? 0
         reason = String(text.prefix(Self.reasonLengthMax)) + note
     }
 
