@@ -14,6 +14,7 @@ package final class Progress {
     private let startTime = MonotonicClock.nanoseconds
     private var nextUpdate: UInt64
     private var lastTenth = 0
+    private var isBarShown = false
 
     private static let barWidth = 30
     private static let updateNanoseconds: UInt64 = 100_000_000
@@ -36,6 +37,7 @@ package final class Progress {
         nextUpdate = now + Self.updateNanoseconds
         let fraction = min(1, Double(done) / Double(total))
         if isTerminal {
+            isBarShown = true
             let filled = Int(fraction * Double(Self.barWidth))
             let bar =
                 String(repeating: "#", count: filled)
@@ -47,9 +49,16 @@ package final class Progress {
         }
     }
 
+    /// Erases the bar until the next update, so that other output starts on an empty line.
+    package func clear() {
+        if isBarShown { emit("\r\u{1b}[K") }
+        isBarShown = false
+    }
+
     /// Prints the final line with the elapsed time.
     package func finish(_ detail: String = "") {
         guard !isQuiet else { return }
+        isBarShown = false
         let seconds = Double(MonotonicClock.nanoseconds - startTime) / 1e9
         let tenths = Int((seconds * 10).rounded())
         let suffix = detail.isEmpty ? "" : ": \(detail)"

@@ -76,6 +76,18 @@ package struct ArchiveChain {
         return index >= base.end.index ? end : nil
     }
 
+    /// The segments that a replay from `base` reads, in order, if it goes on from each state that `continues` accepts.
+    func segments(from base: BaseName, while continues: (ArchivePosition) -> Bool) -> [SegmentName]
+    {
+        var needed: [SegmentName] = []
+        var (index, end) = (base.start, base.end)
+        while index < base.end.index || continues(end), let next = segment(after: index) {
+            needed.append(next)
+            (index, end) = (next.end.index, next.end)
+        }
+        return needed
+    }
+
     /// The restorable ranges, oldest first; a missing file splits a range in two.
     package var windows: [Window] {
         var windows: [Window] = []
@@ -120,15 +132,24 @@ package struct ArchiveChain {
 }
 
 extension ArchiveChain {
-    init(_ name: ChainName, in store: any ArchiveStore, tailOnly: Bool) throws(ArchiveError) {
+    /// - Parameter known: where the log ended earlier; unless it has shrunk, the segments before that are omitted.
+    init(_ name: ChainName, in store: any ArchiveStore, tailOnly: Bool, from known: UInt64? = nil)
+        throws(ArchiveError)
+    {
         func list(_ folder: String, after start: String = "") throws(ArchiveError) -> [String] {
             try store.list(name.path + folder, after: start, before: nil)
         }
         let bases = try list(BaseName.folder).compactMap(BaseName.init)
         let start = tailOnly ? bases.last.map { NumberedName.padded($0.start) } : nil
-        self.init(
-            name: name, bases: bases,
-            segments: try list(SegmentName.folder, after: start ?? "").compactMap(SegmentName.init))
+        var segments: [SegmentName] = []
+        if let known, known > bases.last?.start ?? 0 {
+            segments = try list(SegmentName.folder, after: NumberedName.padded(known)).compactMap(
+                SegmentName.init)
+        }
+        if segments.isEmpty {
+            segments = try list(SegmentName.folder, after: start ?? "").compactMap(SegmentName.init)
+        }
+        self.init(name: name, bases: bases, segments: segments)
         // List jumps last: writers store a jump before the segments it affects, so no listed segment lacks its jumps.
         jumps = try list(ClockJump.folder).compactMap(ClockJump.init(name:))
         for base in bases where origin == nil { origin = try intactManifest(of: base, in: store) }

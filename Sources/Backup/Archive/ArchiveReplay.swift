@@ -29,6 +29,9 @@ package final class ArchiveReplay {
     package private(set) var verifiedRevision: Int64?
     /// The total size of the segments read so far.
     package private(set) var logBytes = 0
+    private(set) var segmentsRead = 0
+    /// The segments that the caller expects to replay; if set, `loadBase` has the store prefetch the base and them.
+    var plannedSegments: [SegmentName]?
 
     /// A batch of writes, stored in one or more log entries, that has not been applied yet.
     package struct PendingBatch {
@@ -56,6 +59,7 @@ package final class ArchiveReplay {
     /// - Parameter progress: receives the fraction of pages copied.
     package func loadBase(progress: (Double) -> Void = { _ in }) throws(ArchiveError) {
         let manifest = try chain.manifest(of: base, in: store)
+        if let plannedSegments { prefetch(manifest, plannedSegments) }
         for number in 0..<manifest.partCount {
             try load(PartName(start: base.start, nonce: base.nonce, number: number))
             progress(Double(number + 1) / Double(manifest.partCount))
@@ -73,6 +77,23 @@ package final class ArchiveReplay {
         }
         (expectedHash, revision) = (base.end.hash, base.end.revision)
         verifiedRevision = revision
+    }
+
+    private func prefetch(_ manifest: BaseManifest, _ segments: [SegmentName]) {
+        let root = chain.name.path
+        // The count comes from a file, so it must not decide how much is allocated.
+        let partCount = min(
+            manifest.partCount, UInt64(PageLimits.pagesMax) / UInt64(ArchivePart.pagesMax) + 1)
+        let parts = (0..<partCount).map { number in
+            let name = PartName(start: base.start, nonce: base.nonce, number: number)
+            return UpcomingFile(
+                path: root + PartName.folder + name.text,
+                byteCount: ArchivePart.pagesMax * PageLimits.pageBytes)
+        }
+        let log = segments.map {
+            UpcomingFile(path: root + SegmentName.folder + $0.text, byteCount: $0.byteCount)
+        }
+        store.prefetch(parts + log)
     }
 
     private func load(_ name: PartName) throws(ArchiveError) {
@@ -131,6 +152,7 @@ package final class ArchiveReplay {
                 )
             }
             logBytes += next.byteCount
+            segmentsRead += 1
         }
     }
 

@@ -14,6 +14,10 @@ package protocol ArchiveStore: AnyObject {
     ///   - before: nil for no upper limit.
     func list(_ folder: String, after: String, before: String?) throws(ArchiveError) -> [String]
     func read(_ path: String) throws(ArchiveError) -> [UInt8]
+    /// Announces the next reads in their order, so that the store can begin them early; no read's result depends on it.
+    ///
+    /// Each call replaces the last one. The caller ends with an empty list, which frees the threads and buffers.
+    func prefetch(_ files: [UpcomingFile])
     /// Lists the names in a folder that sort at or after `name`.
     func names(from name: String, in folder: String) throws(ArchiveError) -> [String]
     /// Creates a folder; does nothing in stores that have no real folders.
@@ -26,7 +30,16 @@ package protocol ArchiveStore: AnyObject {
     func remove(_ path: String) throws(ArchiveError)
 }
 
+/// An immutable file that is about to be read.
+package struct UpcomingFile: Sendable {
+    let path: String
+    /// The size that it is expected to have at most.
+    let byteCount: Int
+}
+
 extension ArchiveStore {
+    package func prefetch(_ files: [UpcomingFile]) {}
+
     package func names(from name: String, in folder: String) throws(ArchiveError) -> [String] {
         try list(folder, after: String(name.dropLast()), before: nil).filter { $0 >= name }
     }

@@ -201,7 +201,7 @@ extension Archiver {
         }
     }
 
-    /// Whether `checkForConflicts` is due; it lists the files of all chains, which is expensive.
+    /// Whether `checkForConflicts` is due; it makes several requests for each chain.
     ///
     /// It is due if the set of chains has changed or the last check was inconclusive. With several chains, it is also
     /// due periodically.
@@ -217,7 +217,11 @@ extension Archiver {
         #if SIMULATION
             if ArchiveBug.writerUnchecked.isPlanted { return true }
         #endif
-        let chains = try ArchiveChain.list(in: store, tailOnly: true)
+        let chains = try ArchiveChain.names(in: store).map { (name) throws(ArchiveError) in
+            let known = chain?.listedEnds.first { $0.name == name }?.index
+            return try ArchiveChain(name, in: store, tailOnly: true, from: known)
+        }
+        chain?.listedEnds = chains.map { ($0.name, $0.segments.last?.end.index) }
         guard let own = chains.first(where: { $0.name == chain?.name }), !own.bases.isEmpty else {
             return true
         }

@@ -136,6 +136,8 @@ package final class Archiver {
         var isConfirmed = false
         /// The archive's chains at the last conflict check; nil if the next upload must check again.
         var lastConflictCheck: (names: [ChainName], seen: Tick)?
+        /// Where each chain's log ended at the last conflict check, so that the next one lists only newer files.
+        var listedEnds: [(name: ChainName, index: UInt64?)] = []
         var hasConflict = false
 
         var name: ChainName { tail.chain }

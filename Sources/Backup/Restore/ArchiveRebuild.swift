@@ -44,12 +44,12 @@ package final class ArchiveRebuild {
 
     /// Rebuilds the database at exactly the target's revision.
     package func run(to target: ArchiveTarget) throws(CommandError) -> PastDatabase {
-        try withReplay(target.chain, from: target.revision, before: target.second) {
+        // Changes without a revision may follow the target's revision.
+        let end = target.second == nil ? target.revision : target.revision + 1
+        try withReplay(target.chain, from: target.revision, before: target.second, reaching: end) {
             (replay) throws(ArchiveError) in
-            let startRevision = replay.revision
-            let progress = Progress(
-                "replaying the log", total: UInt64(target.revision - startRevision),
-                isQuiet: isQuiet)
+            let progress = startProgress(of: replay)
+            defer { progress.clear() }
             var leases: [LeaseRow] = []
             while replay.revision < target.revision {
                 guard let next = try replay.peek() else {
@@ -59,14 +59,13 @@ package final class ArchiveRebuild {
                 if next.header.revision > target.revision {
                     leases = try leasesBeforeCut(replay, next, at: target.revision)
                 }
-                try replay.applyNext()
-                progress.update(UInt64(clamping: replay.revision - startRevision))
+                try applyNext(replay, progress)
             }
             while let second = target.second, replay.revision == target.revision,
                 let next = try replay.peek(), next.header.revision == target.revision,
                 next.second < second
             {
-                try replay.applyNext()
+                try applyNext(replay, progress)
             }
             try refresh(replay)
             if replay.revision > target.revision { try cut(to: target.revision, leases: leases) }
@@ -104,9 +103,13 @@ package final class ArchiveRebuild {
         _ chain: ArchiveChain, after start: Int64, through end: Int64,
         _ visit: (KeyReader, Int64) throws(StorageError) -> Void
     ) throws(CommandError) {
-        try withReplay(chain, from: start, before: nil) { (replay) throws(ArchiveError) in
+        try withReplay(chain, from: start, before: nil, reaching: end) {
+            (replay) throws(ArchiveError) in
+            let progress = startProgress(of: replay)
+            defer { progress.clear() }
             var visitedRevision = start
             func visitCurrent() throws(ArchiveError) {
+                progress.clear()
                 try refresh(replay)
                 visitedRevision = min(replay.revision, end)
                 try archiving { () throws(StorageError) in
@@ -119,7 +122,7 @@ package final class ArchiveRebuild {
                 {
                     try visitCurrent()
                 }
-                try replay.applyNext()
+                try applyNext(replay, progress)
             }
             try visitCurrent()
         }
@@ -131,12 +134,15 @@ package final class ArchiveRebuild {
     package func verify(
         _ base: BaseName, of chain: ArchiveChain, until next: BaseName?
     ) throws(CommandError) -> (lastRevision: Int64?, fault: String?) {
+        defer { store.prefetch([]) }
         var replay: ArchiveReplay?
         do throws(ArchiveError) {
-            let loaded = try load(base, of: chain)
+            let loaded = try load(base, of: chain) { $0.index < next?.end.index ?? .max }
             replay = loaded
+            let progress = startProgress(of: loaded)
+            defer { progress.clear() }
             while !(next.map(loaded.hasPassed) ?? false), try loaded.peek() != nil {
-                try loaded.applyNext()
+                try applyNext(loaded, progress)
             }
             try refresh(loaded)
         } catch {
@@ -158,17 +164,20 @@ package final class ArchiveRebuild {
     }
 
     /// Runs `body` on the newest base at or before a revision, falling back to older bases if it cannot be loaded.
+    ///
+    /// - Parameter end: the revision up to which the log is prefetched.
     private func withReplay(
-        _ chain: ArchiveChain, from revision: Int64, before second: Int64?,
+        _ chain: ArchiveChain, from revision: Int64, before second: Int64?, reaching end: Int64,
         _ body: (ArchiveReplay) throws(ArchiveError) -> Void
     ) throws(CommandError) {
+        defer { store.prefetch([]) }
         var bases = chain.bases.filter {
             $0.end.revision < revision || $0.end.revision == revision && $0.since <= second ?? .max
         }
         while let base = bases.popLast() {
             var replay: ArchiveReplay?
             do throws(ArchiveError) {
-                let loaded = try load(base, of: chain)
+                let loaded = try load(base, of: chain) { $0.revision < end }
                 replay = loaded
                 return try body(loaded)
             } catch {
@@ -181,16 +190,30 @@ package final class ArchiveRebuild {
         throw .refused("\(store.location) has no base at or before revision \(revision)")
     }
 
-    private func load(_ base: BaseName, of chain: ArchiveChain) throws(ArchiveError)
-        -> ArchiveReplay
-    {
+    private func load(
+        _ base: BaseName, of chain: ArchiveChain,
+        prefetchingWhile continues: (ArchivePosition) -> Bool
+    ) throws(ArchiveError) -> ArchiveReplay {
         let replay = try ArchiveReplay(
             base, of: chain, in: store, into: file, cachedPages: Self.cachedPages)
+        replay.plannedSegments = chain.segments(from: base, while: continues)
         let progress = Progress(
             "reading the base of revision \(base.end.revision)", total: 1000, isQuiet: isQuiet)
         try replay.loadBase { progress.update(UInt64($0 * 1000)) }
         progress.finish()
         return replay
+    }
+
+    private func startProgress(of replay: ArchiveReplay) -> Progress {
+        Progress(
+            "replaying the log", total: UInt64(replay.plannedSegments?.count ?? 0), isQuiet: isQuiet
+        )
+    }
+
+    private func applyNext(_ replay: ArchiveReplay, _ progress: Progress) throws(ArchiveError) {
+        try replay.applyNext()
+        let (done, total) = (replay.segmentsRead, replay.plannedSegments?.count ?? 0)
+        progress.update(UInt64(done), "(file \(done) of \(max(done, total)))")
     }
 
     /// Makes the replayed pages visible to the connection.

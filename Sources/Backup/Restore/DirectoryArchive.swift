@@ -11,6 +11,8 @@ package import Storage
 /// Stores archive files below a root directory; each is written under a temporary name and then renamed.
 package final class DirectoryArchive: ArchiveStore {
     package static let fileBytesMax = 64 << 20
+    /// Concurrent reads hide the latency of a network file system or of a cold disk.
+    private static let prefetchThreads = 8
 
     package let location: String
     private let disk: any Disk
@@ -18,6 +20,7 @@ package final class DirectoryArchive: ArchiveStore {
     private let spareBytes: () -> UInt64
     /// The last file written to each folder, and the folder's modification time just afterward.
     private var lastWrites: [String: (file: String, modified: [Int])] = [:]
+    private var prefetched: ArchivePrefetch?
 
     /// - Parameters:
     ///   - writer: an ID that keeps the temporary files of different members apart in a shared directory.
@@ -41,7 +44,16 @@ package final class DirectoryArchive: ArchiveStore {
         }
     }
 
+    package func prefetch(_ files: [UpcomingFile]) {
+        prefetched?.cancel()
+        prefetched = ArchivePrefetch(files, threads: Self.prefetchThreads) {
+            [location, disk] (path, _) throws(ArchiveError) in
+            try DirectoryArchive(location, disk: disk).read(path)
+        }
+    }
+
     package func read(_ path: String) throws(ArchiveError) -> [UInt8] {
+        if let bytes = try prefetched?.take(path) { return bytes }
         let name = location + path
         guard try onDisk({ () throws(DiskError) in try disk.exists(name) }) else {
             throw .missing(file: name)

@@ -14,6 +14,7 @@ final class S3Archive: ArchiveStore {
     private let bucket: S3Bucket
     private let root: String
     private let stopping: StopSignal
+    private var prefetched: ArchivePrefetch?
 
     /// - Parameter root: the archive's path below the bucket prefix; either empty or ending with a slash.
     init(_ bucket: S3Bucket, root: String, stopping: StopSignal = StopSignal()) {
@@ -54,8 +55,17 @@ final class S3Archive: ArchiveStore {
         }
     }
 
+    func prefetch(_ files: [UpcomingFile]) {
+        prefetched?.cancel()
+        prefetched = ArchivePrefetch(files, threads: S3Throttle.Window.sizeMax) {
+            [bucket, root] (path, stopping) throws(ArchiveError) in
+            try S3Archive(bucket, root: root, stopping: stopping).read(path)
+        }
+    }
+
     func read(_ path: String) throws(ArchiveError) -> [UInt8] {
-        try withArchiveErrors(path) { () throws(S3Error) in
+        if let bytes = try prefetched?.take(path) { return bytes }
+        return try withArchiveErrors(path) { () throws(S3Error) in
             try bucket.sendRequest("GET", root + path, stopping: stopping).body
         }
     }
