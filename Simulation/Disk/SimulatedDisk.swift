@@ -17,6 +17,8 @@ package final class SimulatedDisk: Disk, @unchecked Sendable {
     var powerLossCount = 0
     fileprivate(set) var readCount = 0
     fileprivate(set) var readByteCount = 0
+    /// A test's model of the page cache, which is told of every read, and says whether it is cached; nil if all are.
+    package var isCached: ((_ path: String, _ offset: UInt64, _ waits: Bool) -> Bool)?
 
     /// Creates an empty disk that fails only as a test tells it to.
     ///
@@ -165,11 +167,19 @@ private final class SimulatedFile: DiskFile, @unchecked Sendable {
 
     func size() throws(DiskError) -> UInt64 { try call { UInt64(inode.contents.size) } }
 
+    func readUnlessSlow(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64)
+        throws(DiskError) -> Int?
+    {
+        guard disk.locked({ disk.isCached?(path, offset, false) ?? true }) else { return nil }
+        return try read(into: buffer, at: offset)
+    }
+
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(DiskError) -> Int {
         try call { () throws(DiskError) in
             disk.readCount += 1
+            _ = disk.isCached?(path, offset, true)
             try disk.begin(.read, "read", path)
             guard let count = inode.contents.read(into: buffer, at: Int(offset)) else {
                 throw ScriptedFault.ioError.error(path, "read")
