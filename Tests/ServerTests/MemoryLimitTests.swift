@@ -14,6 +14,22 @@ import Testing
     }
 
     @Test(
+        "a preload leaves a quarter of the available memory, and of what is left of the cgroup's limit"
+    )
+    func cacheable() {
+        var files = [
+            "/proc/meminfo": "MemFree:  4 kB\nMemAvailable:   4000 kB\n",
+            "/proc/self/cgroup": "0::/\n",
+            "/proc/self/status": "VmRSS:\t 900 kB\nRssAnon:\t 600 kB\n",
+        ]
+        for (limit, kibibytes) in [("max", 3000), ("9000000", 3000), ("1024000", 300), ("4096", 0)]
+        {
+            files["/sys/fs/cgroup/memory.max"] = limit
+            #expect(MemoryLimit.cacheableBytes { files[$0] ?? "" } == kibibytes << 10)
+        }
+    }
+
+    @Test(
         "the lowest limit counts: of the process's group, of those above it, and of a container's root"
     )
     func limits() {

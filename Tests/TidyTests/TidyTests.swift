@@ -54,6 +54,7 @@ import Testing
         "Sources/Server/Peers/SnapshotReceiver.swift",
         "Sources/Server/Peers/SnapshotSender.swift",
         "Sources/Server/Process/Process.swift",
+        "Sources/Services/Cold/LongReads+Cold.swift",
         "Sources/Storage/Disk/Monitor.swift",
         "Sources/Member/Standby/StandbyBug.swift",
         "Sources/Server/Standby/RelayLoop.swift",

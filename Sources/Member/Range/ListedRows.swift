@@ -121,13 +121,30 @@ struct ListedRows {
     var hasMore: Bool { position < revisions.count || rowsToRescan != nil }
 
     /// Returns the next row's revision; nil if the remaining rows need another scan but `revision` has been compacted.
-    mutating func next(
+    ///
+    /// It is the next one until `advance` is called.
+    mutating func peek(
         on reader: KeyReader, at revision: Int64
     ) throws(StorageError) -> PackedRevision? {
         if position == revisions.count { try rescanRows(on: reader, at: revision) }
         guard position < revisions.count else { return nil }
-        position += 1
-        return revisions[position - 1]
+        return revisions[position]
+    }
+
+    mutating func advance() { position += 1 }
+
+    /// The rows that `peek` yields next.
+    func upcoming(at revision: Int64) -> UpcomingRows {
+        if position == revisions.count, let (key, count) = rowsToRescan {
+            let rest = KeyBounds(start: key, end: request.bounds.end)
+            return .keys([
+                UpcomingRows.Keys(
+                    bounds: rest, revision: revision, values: .none, count: Int64(count))
+            ])
+        }
+        return .changes(
+            Array(revisions[position...].prefix(UpcomingRows.batchRowsMax)),
+            request.keysOnly ? .length : .full)
     }
 
     private mutating func rescanRows(on reader: KeyReader, at revision: Int64) throws(StorageError)
@@ -139,15 +156,18 @@ struct ListedRows {
             reader: reader, bounds: KeyBounds(start: key, end: request.bounds.end), at: revision,
             values: .none)
         defer { cursor.close() }
-        (revisions, position, rowsToRescan) = ([], 0, nil)
-        while revisions.count < count, try cursor.next() {
+        // Nothing changes before the scan has ended, because it may stop at an uncached page.
+        var found: [PackedRevision] = []
+        while found.count < count, try cursor.next() {
             guard request.keeps(cursor.record) else { continue }
-            guard revisions.count < min(revisionsMax, RangeLimits.rowsPerStep / 5) else {
-                rowsToRescan = (Bytes(Array(cursor.key)), count - revisions.count)
+            guard found.count < min(revisionsMax, RangeLimits.rowsPerStep / 5) else {
+                rowsToRescan = (Bytes(Array(cursor.key)), count - found.count)
+                (revisions, position) = (found, 0)
                 return
             }
-            revisions.append(cursor.record.revision)
+            found.append(cursor.record.revision)
         }
-        guard revisions.count == count else { throw RangeOperation.missingChangeError }
+        guard found.count == count else { throw RangeOperation.missingChangeError }
+        (revisions, position, rowsToRescan) = (found, 0, nil)
     }
 }

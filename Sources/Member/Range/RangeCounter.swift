@@ -32,12 +32,14 @@ final class RangeCounter {
 
     private let reader: KeyReader
     private let end: KeyBounds.End
+    private let revision: Int64?
     private var next: Bytes
     private let cursor: RangeCursor?
     private(set) var count: Int64 = 0
 
     init(reader: KeyReader, bounds: KeyBounds, revision: Int64?) throws(StorageError) {
         self.reader = reader
+        self.revision = revision
         end = bounds.end
         next = bounds.start
         guard let revision else {
@@ -51,6 +53,13 @@ final class RangeCounter {
     /// Resets the SQL statement between steps; the next step must run in the same transaction.
     func suspend() {
         cursor?.suspend()
+    }
+
+    /// See `RangeOperation.rewind`.
+    func rewind() throws(StorageError) -> UpcomingRows {
+        if let cursor { next = Bytes(try cursor.rewind()) }
+        let rest = KeyBounds(start: next, end: end)
+        return .keys([UpcomingRows.Keys(bounds: rest, revision: revision, values: .none)])
     }
 
     /// Releases the SQL statement of an abandoned count.

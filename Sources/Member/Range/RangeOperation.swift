@@ -172,6 +172,23 @@ package final class RangeOperation {
         }
     }
 
+    /// Lets the operation continue after a step or a part has stopped at an uncached page; returns what it needs next.
+    package func rewind() throws(StorageError) -> UpcomingRows {
+        switch phase {
+        case .direct(let cursor), .collecting(let cursor):
+            let rest = KeyBounds(start: Bytes(try cursor.rewind()), end: request.bounds.end)
+            let values = isCollecting ? collectedValues : request.keysOnly ? .none : .full
+            // The cursor resumes at the last row that it has returned.
+            let left = request.fetchLimit.map { $0 - max(seen, emitted, 1) + 1 }
+            return .keys([
+                UpcomingRows.Keys(
+                    bounds: rest, revision: revision, values: values, count: left ?? .max)
+            ])
+        case .counting(let counter), .countingRest(let counter): return try counter.rewind()
+        case .writing, .finished: return rows.upcoming(at: revision ?? header.revision)
+        }
+    }
+
     /// Releases the SQL statement of an abandoned operation.
     package func close() {
         switch phase {
@@ -312,10 +329,10 @@ package final class RangeOperation {
                 phase = .countingRest(try startCounter(from: Bytes(start), seen: seen))
                 return .more
             }
+            if request.keeps(cursor.record) { try rows.add(cursor) }
             seen += 1
             if seen == request.limit { lastKey = Array(cursor.key) }
             if seen == request.limit &+ 1 { nextKey = Array(cursor.key) }
-            if request.keeps(cursor.record) { try rows.add(cursor) }
             guard rows.valueBytes <= RangeLimits.heldBytesMax, rows.heldBytes <= heldBytesMax else {
                 return failAsTooLarge()
             }
@@ -354,7 +371,8 @@ package final class RangeOperation {
     /// - Returns: nil if the rows have been compacted meanwhile.
     package func nextPart(reader: KeyReader) throws(StorageError) -> [UInt8]? {
         if let part = encoded.popFirst() { return part }
-        writer = RangeOperation.partWriter
+        // A part that stopped at an uncached page is continued.
+        if writer.count == 0 { writer = RangeOperation.partWriter }
         guard try appendItems(bytesMax: RangeLimits.partBytes, reader: reader) else { return nil }
         return writer.take()
     }
@@ -373,7 +391,12 @@ package final class RangeOperation {
         while rows.hasMore, taken < itemsMax, !reader.isPast(bound),
             chunk.count - start < RangeLimits.partBytes
         {
-            guard try appendNext(from: reader, to: &chunk) else { return nil }
+            do throws(StorageError) {
+                guard try appendNext(from: reader, to: &chunk) else { return nil }
+            } catch {
+                guard taken > 0, reader.connection.missedPage != nil else { throw error }
+                break
+            }
             emitted += 1
             taken += 1
         }
@@ -390,7 +413,7 @@ package final class RangeOperation {
     private func appendNext(from source: KeyReader, to writer: inout ProtoWriter)
         throws(StorageError) -> Bool
     {
-        guard let rowRevision = try rows.next(on: source, at: revision ?? header.revision) else {
+        guard let rowRevision = try rows.peek(on: source, at: revision ?? header.revision) else {
             return false
         }
         let found: Void?
@@ -404,6 +427,7 @@ package final class RangeOperation {
                 writer.appendRangeKV(KeyValueView(key, record, value))
             }
         }
+        rows.advance()
         return found != nil
     }
 
@@ -436,7 +460,9 @@ package final class RangeOperation {
         }
         #if SIMULATION
             if ServerBug.partLosesRow.isPlanted, other != nil, rows.hasMore {
-                _ = try rows.next(on: source, at: revision ?? header.revision)
+                if try rows.peek(on: source, at: revision ?? header.revision) != nil {
+                    rows.advance()
+                }
             }
         #endif
         if !rows.hasMore { writer.endRangeResponse(more: rows.isTruncated, count: count) }

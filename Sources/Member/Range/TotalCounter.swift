@@ -73,6 +73,9 @@ final class TotalCounter {
         counter.suspend()
     }
 
+    /// See `RangeOperation.rewind`.
+    func rewind() throws(StorageError) -> UpcomingRows { try counter.rewind() }
+
     /// Releases the SQL statement of an abandoned count.
     func close() {
         counter.close()

@@ -101,7 +101,7 @@ package final class LoopStore {
     /// The maximum number of pooled readers; each holds a connection and one of the page store's limited reader slots.
     private static let idleMax = 2
 
-    private let pages: PageStore
+    package let pages: PageStore
     private let reportError: (StorageError) -> Void
     private(set) var idle: [LoopReader] = []
     private var checkedOutCount = 0
@@ -127,10 +127,14 @@ package final class LoopStore {
 
     /// Reads the current version of a key; returns nil if the key does not exist.
     package func readLiveKey<Result>(
-        _ key: UnsafeRawBufferPointer,
+        _ key: UnsafeRawBufferPointer, waits: Bool,
         _ body: (StoreView, KeyRecord, UnsafeRawBufferPointer) -> Result
-    ) throws(StorageError) -> Result? {
-        try withReader { (reader) throws(StorageError) in try reader.readLiveKey(key, body) }
+    ) throws(StorageError) -> ReadAttempt<Result?> {
+        try withReader { (reader) throws(StorageError) in
+            try reader.keys.connection.attempt(waits: waits) { () throws(StorageError) in
+                try reader.readLiveKey(key, body)
+            }
+        }
     }
 
     /// Runs a single statement without the cost of an explicit transaction.

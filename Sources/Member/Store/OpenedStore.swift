@@ -24,6 +24,9 @@ package struct OpenedStore {
     private let entries: [Entry]
     private let base: EntryID
 
+    /// Each entry patches a few pages, so these may take a second of single reads from a cloud volume.
+    private static let longRedoEntriesMin: UInt64 = 500
+
     /// Opens the log and the page store, installs any complete snapshot, and applies entries known to be committed.
     ///
     /// - Parameters:
@@ -32,10 +35,12 @@ package struct OpenedStore {
     ///   - segmentBytes: the size of new segments of the log.
     ///   - recordsLastSegment: whether a marker file names the newest log segment, so that its loss is detected.
     ///   - recordsBound: whether a file records how far the log may reach, so that the next start reads less.
+    ///   - beforeLongRedo: called before so many entries are replayed that the database file is worth preloading.
     package init(
         directory: DataDirectory, disk: any Disk, seed: UInt64,
         segmentBytes: Int = Storage.LogLimits.segmentBytes, recordsLastSegment: Bool = false,
-        recordsBound: Bool = false, options: PageStoreOptions = PageStoreOptions()
+        recordsBound: Bool = false, options: PageStoreOptions = PageStoreOptions(),
+        beforeLongRedo: (PageStore) -> Void = { _ in }
     ) throws(StorageError) {
         directoryPath = directory.path
         let found: RecoveredLog
@@ -81,6 +86,7 @@ package struct OpenedStore {
         #if SIMULATION
             if ServerBug.redoSkipsEntry.isPlanted, first < committed { first = first.next }
         #endif
+        if committed.rawValue - checkpoint >= Self.longRedoEntriesMin { beforeLongRedo(pages) }
         if try Self.redo(log, pages, from: first, through: committed) { try pages.finishRecovery() }
         let rest = try Self.read(
             log, from: pages.committedState.logIndex.next, through: LogIndex(recovered.lastIndex))

@@ -1,4 +1,4 @@
-// PacedDisk.swift: a disk wrapper that sends all writes but the WAL's to the device in short pieces.
+// PacedDisk.swift: a disk wrapper that sends scans, and all writes but the WAL's, to the device in short pieces.
 // Belongs here: cutting writes into pieces, and taking turns with the WAL. Never here: the size of a piece
 // (PieceSize.swift), metrics (TimedDisk.swift).
 // Source: Architecture.md, "Background writes". Left alone, the kernel would collect a file's writes until its sync,
@@ -12,7 +12,7 @@ internal import Synchronization
 final class PacedDisk: DiskWrapper {
     let disk: any Disk
     private let logDirectory: String?
-    private let logSyncs: LogSyncs
+    let logSyncs: LogSyncs
     private let clock: @Sendable () -> UInt64
 
     /// - Parameters:
@@ -62,6 +62,9 @@ private final class PacedFile: DiskFile {
     private let logSyncs: LogSyncs
     private let clock: @Sendable () -> UInt64
     private let piece = Mutex(Piece())
+    private let scans = Mutex(ScanDetector())
+    /// Whether `scans` has replaced the kernel's read-ahead, as it does once the file's cache misses are seen here.
+    private let readsAhead = Atomic<Bool>(false)
 
     private static let blockBytes: UInt64 = 4096
     /// A separate request takes about as long as this many bytes, on cloud volumes as on SD cards.
@@ -74,6 +77,8 @@ private final class PacedFile: DiskFile {
     private static let idlePieces = (period: 64, measured: 6)
     /// A piece waits for the WAL at most this many times its target duration, which leaves it a third of the time.
     private static let waitsPerPiece: UInt64 = 2
+    /// A scan waits for the WAL at most this many times as long as for its last read, behind which a second is queued.
+    private static let waitsPerRead: UInt64 = 3
 
     init(
         _ file: any DiskFile, isLog: Bool, logSyncs: LogSyncs,
@@ -157,7 +162,28 @@ private final class PacedFile: DiskFile {
 
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
-    ) throws(DiskError) -> Int { try file.read(into: buffer, at: offset) }
+    ) throws(DiskError) -> Int {
+        guard scans.withLock({ $0.isBulk(at: offset) }) else {
+            return try file.read(into: buffer, at: offset)
+        }
+        let start = clock()
+        defer { logSyncs.awaitRunning(nanosecondsMax: Self.waitsPerRead * (clock() - start)) }
+        return try file.read(into: buffer, at: offset)
+    }
+
+    func readUnlessSlow(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64)
+        throws(DiskError) -> Int?
+    {
+        if !readsAhead.load(ordering: .relaxed) {
+            file.disableReadAhead()
+            readsAhead.store(true, ordering: .relaxed)
+        }
+        if let count = try file.readUnlessSlow(into: buffer, at: offset) { return count }
+        if let window = scans.withLock({ $0.missed(at: offset) }) { file.prefetch(window) }
+        return nil
+    }
+
+    func prefetch(_ range: Range<UInt64>) { file.prefetch(range) }
 
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void

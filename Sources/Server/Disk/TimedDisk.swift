@@ -101,6 +101,16 @@ private final class TimedFile: DiskFile {
         return try thread.read(into: buffer, at: offset, whileWaiting: whileWaiting)
     }
 
+    func readUnlessSlow(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64)
+        throws(DiskError) -> Int?
+    {
+        try file.readUnlessSlow(into: buffer, at: offset)
+    }
+
+    func prefetch(_ range: Range<UInt64>) { file.prefetch(range) }
+
+    func disableReadAhead() { file.disableReadAhead() }
+
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError) {
         guard isLog else { return try file.write(bytes, at: offset) }
         let start = clock()

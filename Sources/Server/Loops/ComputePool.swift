@@ -1,4 +1,4 @@
-// ComputePool.swift: threads for CPU-bound work, such as hashing passwords and signing.
+// ComputePool.swift: threads for work that would block an event loop, such as hashing passwords.
 // Belongs here: the queue limit. Never here: the computations (Member/Auth), which passwords to hash (Services/Auth).
 // Neither an event loop nor the replica may block on a hash.
 
@@ -11,19 +11,21 @@ internal import Synchronization
 final class ComputePool: Sendable {
     private let pool: NIOThreadPool
     private let waiting = Atomic<Int>(0)
+    private let waitingMax: Int
 
-    init(threads: Int) {
+    init(threads: Int, waitingMax: Int = AuthLimits.computationsWaitingMax) {
+        self.waitingMax = waitingMax
         pool = NIOThreadPool(numberOfThreads: threads)
         pool.start()
     }
 
     /// Runs `work` on the pool, then `done` on `loop`; returns false if the queue is full.
-    func run(
-        _ work: @escaping @Sendable () -> [UInt8]?, on loop: any EventLoop,
-        then done: NIOLoopBound<([UInt8]?) -> Void>
+    func run<Value: Sendable>(
+        _ work: @escaping @Sendable () -> Value, on loop: any EventLoop,
+        then done: NIOLoopBound<(Value) -> Void>
     ) -> Bool {
         guard
-            waiting.wrappingAdd(1, ordering: .relaxed).oldValue < AuthLimits.computationsWaitingMax
+            waiting.wrappingAdd(1, ordering: .relaxed).oldValue < waitingMax
         else {
             waiting.wrappingSubtract(1, ordering: .relaxed)
             return false
@@ -41,6 +43,9 @@ final class ComputePool: Sendable {
     func run(_ work: @escaping @Sendable () -> Void) {
         pool.submit { if $0 == .active { work() } }
     }
+
+    /// Calls `done` on the pool, after the work that is queued now has started.
+    func ping(_ done: @escaping @Sendable () -> Void) { pool.submit { _ in done() } }
 
     /// Stops the threads, and drops queued work.
     func stop() throws {

@@ -18,6 +18,7 @@ final class NIOLoopEnvironment: LoopEnvironment {
     private let inbox: ReplicaInbox
     private let pool: ComputePool
     private let queryPool: ComputePool
+    private let diskPools: DiskPools?
     private var outgoing: [ReplicaRequest] = []
     private(set) var turn: UInt64 = 0
     private var isFlushScheduled = false
@@ -32,12 +33,14 @@ final class NIOLoopEnvironment: LoopEnvironment {
     var refused: ((ReplicaRequest) -> Void)?
 
     init(
-        loop: any EventLoop, inbox: ReplicaInbox, pool: ComputePool, queryPool: ComputePool? = nil
+        loop: any EventLoop, inbox: ReplicaInbox, pool: ComputePool, queryPool: ComputePool? = nil,
+        diskPools: DiskPools? = nil
     ) {
         self.loop = loop
         self.inbox = inbox
         self.pool = pool
         self.queryPool = queryPool ?? pool
+        self.diskPools = diskPools
     }
 
     var now: Tick { MonotonicClock.now }
@@ -66,6 +69,13 @@ final class NIOLoopEnvironment: LoopEnvironment {
                 SystemThread.lowerPriority()
                 return work()
             }, on: loop, then: NIOLoopBound(done, eventLoop: loop))
+    }
+
+    func readDisk(
+        _ queue: DiskQueue, _ work: @escaping @Sendable () -> Bool,
+        then done: @escaping (Bool) -> Void
+    ) -> Bool {
+        (diskPools?[queue] ?? pool).run(work, on: loop, then: NIOLoopBound(done, eventLoop: loop))
     }
 
     func later(_ body: @escaping () -> Void) {

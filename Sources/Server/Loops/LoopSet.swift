@@ -23,6 +23,7 @@ struct ServiceDependencies: Sendable {
     let inbox: ReplicaInbox
     let pool: ComputePool
     let queryPool: ComputePool
+    let diskPools: DiskPools
     let memory: NodeMemory
     let loopCount: Int
     let queries: QuerySlots
@@ -60,7 +61,7 @@ final class LoopServices {
     {
         let environment = NIOLoopEnvironment(
             loop: loop, inbox: dependencies.inbox, pool: dependencies.pool,
-            queryPool: dependencies.queryPool)
+            queryPool: dependencies.queryPool, diskPools: dependencies.diskPools)
         let logger = dependencies.logger
         let store = LoopStore(pages: dependencies.pages) { [inbox = dependencies.inbox] error in
             logger.error("a read failed with a storage error", metadata: ["error": "\(error)"])

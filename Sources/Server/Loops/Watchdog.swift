@@ -17,7 +17,8 @@ internal import Synchronization
 /// host that was paused for hours misses at most one check.
 final class Watchdog {
     private struct WatchedLoop {
-        let loop: any EventLoop
+        let number: Int
+        let execute: (@escaping @Sendable () -> Void) -> Void
         let ping = Ping()
         /// Consecutive checks that found the ping unacknowledged.
         var missed = 0
@@ -31,6 +32,8 @@ final class Watchdog {
     static let checkIntervalNanoseconds: UInt64 = 20_000_000_000
     /// A loop is considered hung after this many missed checks; even the largest request takes only seconds.
     private static let missedMax = 3
+    /// Stands for the threads that read the disk for the client loops, and so hang in their place.
+    private static let diskPoolsNumber = Int.max
 
     private var watched: [WatchedLoop]
     private let status: SharedStatus
@@ -46,9 +49,15 @@ final class Watchdog {
     ///   - keepaliveNanoseconds: how often to call `sendKeepalive` while all loops respond; nil for never.
     init(
         loops: [any EventLoop], status: SharedStatus, logger: Logger, keepaliveNanoseconds: UInt64?,
-        blockage: BlockageDetector? = nil, sendKeepalive: @escaping () -> Void
+        blockage: BlockageDetector? = nil, diskPools: DiskPools? = nil,
+        sendKeepalive: @escaping () -> Void
     ) {
-        watched = loops.map { WatchedLoop(loop: $0) }
+        watched = loops.enumerated().map { number, loop in
+            WatchedLoop(number: number, execute: { loop.execute($0) })
+        }
+        if let diskPools {
+            watched.append(WatchedLoop(number: Self.diskPoolsNumber, execute: diskPools.ping))
+        }
         self.status = status
         self.blockage = blockage
         self.logger = logger
@@ -58,7 +67,8 @@ final class Watchdog {
 
     /// The name of a loop in messages, by its index in `loops`.
     static func name(of loop: Int) -> String {
-        loop == 0 ? "the replica loop" : "client loop \(loop)"
+        if loop == diskPoolsNumber { return "the pool of disk readers" }
+        return loop == 0 ? "the replica loop" : "client loop \(loop)"
     }
 
     /// Runs the check and sends the keepalive if they are due; returns when to call again, in monotonic nanoseconds.
@@ -79,25 +89,25 @@ final class Watchdog {
 
     private func check() {
         for index in watched.indices {
-            let ping = watched[index].ping
+            let (ping, name) = (watched[index].ping, Self.name(of: watched[index].number))
             if ping.isAcknowledged.load(ordering: .relaxed) {
                 if watched[index].missed >= Self.missedMax {
-                    logger.info("\(Self.name(of: index)) is responsive again")
+                    logger.info("\(name) is responsive again")
                 }
                 watched[index].missed = 0
                 ping.isAcknowledged.store(false, ordering: .relaxed)
-                watched[index].loop.execute { ping.isAcknowledged.store(true, ordering: .relaxed) }
+                watched[index].execute { ping.isAcknowledged.store(true, ordering: .relaxed) }
             } else {
                 watched[index].missed += 1
                 guard watched[index].missed == Self.missedMax else { continue }
                 logger.error(
                     """
-                    \(Self.name(of: index)) is unresponsive, and requests that need it are blocked. Check for a \
+                    \(name) is unresponsive, and requests that need it are blocked. Check for a \
                     hung disk (dmesg), and restart this member unless a supervisor does so
                     """)
             }
         }
-        status.threads.hungLoop = watched.firstIndex { $0.missed >= Self.missedMax }
+        status.threads.hungLoop = watched.first { $0.missed >= Self.missedMax }?.number
     }
 }
 
@@ -112,7 +122,7 @@ extension ServerNode {
         return Watchdog(
             loops: Array(peerGroup.makeIterator()) + Array(group.makeIterator()), status: status,
             logger: logger, keepaliveNanoseconds: ServiceManager.keepaliveNanoseconds,
-            blockage: blockage
+            blockage: blockage, diskPools: diskPools
         ) { ServiceManager.notify(.alive) }
     }
 }

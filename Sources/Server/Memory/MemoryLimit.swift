@@ -14,6 +14,21 @@ enum MemoryLimit {
     static let ofMachine =
         Int(sysconf(Int32(_SC_PHYS_PAGES))) * Int(sysconf(Int32(_SC_PAGESIZE))) / 2
 
+    /// How much of a file the kernel can cache now without taking memory from this process or from others.
+    ///
+    /// That is three quarters of the host's available memory, or of what this process leaves of its cgroup's limit.
+    static func cacheableBytes(reading text: (String) -> String = ProcessStatistics.text(of:))
+        -> Int
+    {
+        func field(_ name: String, of file: String) -> Int? {
+            let line = text(file).split(separator: "\n").first { $0.hasPrefix(name) }
+            return line.flatMap { Int(String($0.filter(\.isNumber))) }.map { $0 << 10 }
+        }
+        let available = field("MemAvailable:", of: "/proc/meminfo") ?? ofMachine
+        let used = field("RssAnon:", of: "/proc/self/status") ?? 0
+        return max(0, min(available, (bytes(reading: text) ?? .max) - used)) / 4 * 3
+    }
+
     /// - Parameter text: returns the contents of a file, or an empty string if the file does not exist.
     static func bytes(reading text: (String) -> String) -> Int? {
         var files: [String] = []

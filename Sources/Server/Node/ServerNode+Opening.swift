@@ -115,12 +115,14 @@ extension ServerNode {
     }
 
     static func openStore(
-        in directory: DataDirectory, on disk: PacedDisk, _ settings: ReplicaSettings
+        in directory: DataDirectory, on disk: PacedDisk, _ settings: ReplicaSettings,
+        _ preloader: Preloader, _ logger: Logger
     ) throws(NodeError) -> OpenedStore {
         try storing(in: directory) { () throws(StorageError) in
             try OpenedStore(
                 directory: directory, disk: disk, seed: settings.seed, recordsLastSegment: true,
-                recordsBound: true, options: settings.memory.pageOptions)
+                recordsBound: true, options: settings.memory.pageOptions,
+                beforeLongRedo: { preloader.start($0, on: disk, logger: logger) })
         }
     }
 

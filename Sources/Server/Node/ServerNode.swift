@@ -63,6 +63,9 @@ final class ServerNode {
     private let pool = ComputePool(threads: max(1, Processors.used / 2))
     /// One thread per open SQL query, to serve its worker process, so that a slow query delays no other.
     private let queryPool = ComputePool(threads: Query.openMax)
+    private(set) lazy var diskPools = DiskPools(loops: loops.mailboxes.count)
+    private let disk: PacedDisk
+    private let preloader = Preloader()
     private lazy var queryWorkers = WorkerLauncher(logger: logger)
     private let activity = Activity()
     private let observer: MemberObserver
@@ -100,9 +103,9 @@ final class ServerNode {
         let stored = try ServerNode.claim(configuration, directory, autoJoin, client, logger)
         (identity, metrics) = (stored.identity, ServerNode.metrics(configuration, stored.identity))
         startedWithPeers = stored.initialMembers.count + stored.peers.count > 1
-        let disk = ServerNode.disk(of: directory, metrics, logger)
+        disk = ServerNode.disk(of: directory, metrics, logger)
         var settings = ServerNode.settings(configuration, stored, nodeLoops.group, clocks)
-        let opened = try ServerNode.openStore(in: directory, on: disk, settings)
+        let opened = try Self.openStore(in: directory, on: disk, settings, preloader, logger)
         settings.member.peerURLs = configuration.listedURLs(stored, opened.pages, logger)
         (pages, log, group, loops) = (opened.pages, opened.log, nodeLoops.group, nodeLoops.set)
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
@@ -201,6 +204,7 @@ final class ServerNode {
             }
             observer.space.start(on: group.next())
         case .checkpoints:
+            preloader.start(pages, on: disk, logger: logger)
             checkpointer.start()
             memoryMonitor.start()
             observer.restartChecker.start()
@@ -250,11 +254,13 @@ final class ServerNode {
         memoryMonitor.stop()
         observer.restartChecker.stop()
         for step in StopStep.order { perform(step, restarts: restarts) }
+        preloader.stop()
         observer.leaderChangeFile.flush()
         probes.close()
         do {
             try pool.stop()
             try queryPool.stop()
+            try diskPools.stop()
             try group.syncShutdownGracefully()
             try peerGroup.syncShutdownGracefully()
         } catch {
@@ -415,7 +421,7 @@ final class ServerNode {
         limits.auth = authSettings
         return ServiceDependencies(
             identity: identity, limits: limits, status: status, pages: pages, inbox: inbox,
-            pool: pool, queryPool: queryPool,
+            pool: pool, queryPool: queryPool, diskPools: diskPools,
             memory: memory, loopCount: loops.mailboxes.count,
             queries: queryWorkers.makeSlots(memoryBytesMax: memory.budget.queryBytes) {
                 [activity] in

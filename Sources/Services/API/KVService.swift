@@ -74,8 +74,10 @@ final class KVService {
         }
     }
 
-    private func localRange(_ call: any ServiceCall, _ request: RangeRequest) throws(CallFailure) {
-        if try rangeSingle(call, request) { return }
+    private func localRange(_ call: any ServiceCall, _ request: RangeRequest, cold: ColdRead? = nil)
+        throws(CallFailure)
+    {
+        if try rangeSingle(call, request, cold: cold) { return }
         let read = LongRead(call: call, work: .range(request))
         call.work = .read(read)
         try reads.begin(read)
@@ -112,16 +114,17 @@ final class KVService {
 
     /// The fast path for the current value of one key; returns false if the request needs the general path.
     private func rangeSingle(
-        _ call: any ServiceCall, _ request: RangeRequest
+        _ call: any ServiceCall, _ request: RangeRequest, cold: ColdRead? = nil
     ) throws(CallFailure) -> Bool {
         guard request.rangeEnd.isEmpty, request.revision <= 0, request.isPlain, !request.countOnly
         else { return false }
         try auth.authorize(call) { (access) throws(EtcdError) in try access.check(request) }
         let startTime = context.environment.nowNanoseconds
-        let message: [UInt8]??
+        let attempt: ReadAttempt<[UInt8]??>
         do throws(StorageError) {
-            message = try request.key.withUnsafeBytes { (key) throws(StorageError) in
-                try context.store.readLiveKey(key) { state, record, value -> [UInt8]? in
+            attempt = try request.key.withUnsafeBytes { (key) throws(StorageError) in
+                try context.store.readLiveKey(key, waits: cold?.waits ?? false) {
+                    state, record, value -> [UInt8]? in
                     // If users or roles have changed since the check above, use the general path, which checks again.
                     guard auth.isCurrent(state) else { return nil }
                     let returnedValue =
@@ -140,12 +143,32 @@ final class KVService {
             context.store.report(error)
             throw CallFailure(error)
         }
-        let found = if let message { message } else { try missingKeyResponse(request.key) }
+        let found: [UInt8]?
+        switch attempt {
+        case .done(let message?): found = message
+        case .done(.none): found = try missingKeyResponse(request.key)
+        case .uncached(let page):
+            retry(call, request, after: page, cold ?? ColdRead())
+            return true
+        }
         guard let found else { return false }
         context.status.counts.ranges.add(1)
         context.status.counts.addRange(since: startTime, now: context.environment.nowNanoseconds)
         replicaClient.complete(call, found)
         return true
+    }
+
+    /// Reads a key again once a page is cached; the state is then at least as new, so no second read index is needed.
+    private func retry(
+        _ call: any ServiceCall, _ request: RangeRequest, after page: UInt32, _ cold: ColdRead
+    ) {
+        cold.fetch(page, of: context.pages, on: context.environment) { [self] in
+            replicaClient.attemptIfOpen(call) { () throws(CallFailure) in
+                try pacer.run(call) { [self] () throws(CallFailure) in
+                    try localRange(call, request, cold: cold)
+                }
+            }
+        }
     }
 
     /// The response for a key that the fast path did not find; nil if the request needs the general path after all.

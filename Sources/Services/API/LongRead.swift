@@ -43,6 +43,13 @@ package final class LongRead {
     var unsentBytes = 0
     var hasSentPart = false
     var isWaitingForMemory = false
+    /// Nil until a list stops at an uncached page.
+    var cold: ColdRead?
+    /// While this is set, the operation and the reader of `phase` belong to another thread.
+    var detachedStep: DetachedStep?
+    /// The store's cache misses when a hash or a snapshot began.
+    var missesAtFirstStep: Int?
+    var isWaitingForDisk: Bool { detachedStep != nil || cold?.isFetching == true }
     /// When the read started, or last sent a part of its response or snapshot.
     var lastProgress = Tick(milliseconds: 0)
 
@@ -76,7 +83,7 @@ package final class LongRead {
 
     /// Whether the client has stopped reading the response.
     func isStalled(now: Tick) -> Bool {
-        now.since(lastProgress) > LongReadQueue.stallTimeoutMilliseconds
+        !isWaitingForDisk && now.since(lastProgress) > LongReadQueue.stallTimeoutMilliseconds
     }
 
     /// Whether the read is expected to need little memory: one key, a count, a plain list with a low limit, or leases.

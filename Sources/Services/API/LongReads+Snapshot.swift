@@ -88,7 +88,11 @@ extension LongReads {
         read.lastProgress = context.environment.now
         var message = operation.next()
         if message == nil {
-            try operation.step()
+            let hasRun = try scan(read) { () throws(StorageError) in
+                try operation.step()
+                return true
+            }
+            guard hasRun != nil else { return }
             message = operation.next()
         }
         while let part = message {
@@ -106,15 +110,22 @@ extension LongReads {
     func monitor(snapshot read: LongRead) {
         context.environment.after(milliseconds: LongReadQueue.checkMilliseconds) { [self] in
             guard case .snapshot(let operation) = read.phase else { return }
-            let isStalled = read.isStalled(now: context.environment.now)
-            let limit = context.limits.snapshotOverlayBytesMax
-            // Writes may be throttled near the limit, so a client that has stopped reading is canceled much earlier.
-            if operation.isTooOld(overlayBytesMax: isStalled ? limit / 4 : limit) {
-                context.note(.oldState, of: read.call)
-                return replicaClient.end(read.call, Self.snapshotTooSlow)
-            }
-            monitor(snapshot: read)
+            // A step on another thread is checked when it ends.
+            if read.isWaitingForDisk || !cancelIfTooOld(read, operation) { monitor(snapshot: read) }
         }
+    }
+
+    /// Returns whether it has canceled the snapshot.
+    func cancelIfTooOld(_ read: LongRead, _ operation: SnapshotOperation) -> Bool {
+        let isStalled = read.isStalled(now: context.environment.now)
+        let limit = context.limits.snapshotOverlayBytesMax
+        // Writes may be throttled near the limit, so a client that has stopped reading is canceled much earlier.
+        guard operation.isTooOld(overlayBytesMax: isStalled ? limit / 4 : limit) else {
+            return false
+        }
+        context.note(.oldState, of: read.call)
+        replicaClient.end(read.call, Self.snapshotTooSlow)
+        return true
     }
 
     static let snapshotTooSlow = RPCStatus(

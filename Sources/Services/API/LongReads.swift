@@ -196,7 +196,10 @@ package final class LongReads {
     }
 
     /// Runs one step of a read, and schedules the next if there is more to do.
-    func advance(_ read: LongRead) {
+    ///
+    /// - Parameter detached: the result of the step that another thread has just run.
+    func advance(_ read: LongRead, after detached: Result<Bool, StorageError>? = nil) {
+        guard !read.isWaitingForDisk else { return }
         guard read.call.isOpen else { return end(read) }
         guard !pinsTooMuchMemory(read) else {
             context.note(.oldState, of: read.call)
@@ -204,21 +207,25 @@ package final class LongReads {
             return read.call.finish(Self.readTooSlow)
         }
         do throws(StorageError) {
+            let hasFinished = try detached?.get() ?? false
             switch read.phase {
             case .waiting, .ended: return
             case .range(let operation, let reader): try step(read, operation, reader)
             case .parts(let operation, let reader): try sendPart(read, operation, reader)
             case .hash(let operation, let reader):
-                let isDone = try reader.readResumable(
-                    { (_) throws(StorageError) in try operation.step() },
-                    suspend: { operation.suspend() })
-                guard isDone else { break }
+                let step = { () throws(StorageError) -> Bool in
+                    try reader.readResumable(
+                        { (_) throws(StorageError) in try operation.step() },
+                        suspend: { operation.suspend() })
+                }
+                if !hasFinished, try scan(read, step) != true { break }
                 checkIn(reader)
                 read.phase = .ended
                 replicaClient.complete(read.call, operation.response(context))
                 admitNext()
             case .leases(let check, let reader): try step(read, check, reader)
             case .snapshot(let operation):
+                if detached != nil, cancelIfTooOld(read, operation) { return }
                 return try advance(snapshot: read, operation)
             }
         } catch {
@@ -257,7 +264,7 @@ package final class LongReads {
 
     /// Schedules the read's next step, after the other connections have been served.
     func schedule(_ read: LongRead) {
-        guard !read.isScheduled, !read.isWaitingForMemory else { return }
+        guard !read.isScheduled, !read.isWaitingForMemory, !read.isWaitingForDisk else { return }
         switch read.phase {
         case .parts:
             guard read.call.bufferedBytes < Self.partsBufferedMax else { return }
@@ -276,8 +283,10 @@ package final class LongReads {
         // Encoding rows ahead would take the headroom that pacing keeps for fast clients.
         operation.hasMemory = !context.memory.isUnderPressure
         let progress = try reader.readResumable(
-            { (_) throws(StorageError) in try operation.step() }, suspend: { operation.suspend() })
-        switch progress {
+            { (keys) throws(StorageError) in try attempt(read, operation, on: keys, operation.step)
+            },
+            suspend: { operation.suspend() })
+        switch progress ?? .more {
         case .more:
             charge(read, bytes: operation.chargedBytes)
             // Refuse a large list if memory has run out: lists that each fit may exceed the budget together.
@@ -350,17 +359,20 @@ package final class LongReads {
         guard operation.hasEncodedPart || admits(part: bytes, of: read) else {
             return waitForMemory(read) { [self] in admits(part: bytes, of: read) }
         }
-        let next = { (reader: KeyReader) throws(StorageError) in
-            read.isStream
-                ? try operation.nextChunk(reader: reader) : try operation.nextPart(reader: reader)
+        let next = { [self] (keys: KeyReader) throws(StorageError) -> [UInt8]?? in
+            try attempt(read, operation, on: keys) { () throws(StorageError) -> [UInt8]? in
+                read.isStream
+                    ? try operation.nextChunk(reader: keys) : try operation.nextPart(reader: keys)
+            }
         }
-        let part =
+        let attempted =
             if let reader {
                 try reader.readResumable(next)
             } else {
                 try context.store.read { (reader, _) throws(StorageError) in try next(reader) }
             }
-        guard let part else {
+        guard let attempted else { return charge(read, bytes: operation.chargedBytes) }
+        guard let part = attempted else {
             end(read)
             return read.call.finish(EtcdError.compacted.status)
         }
@@ -410,6 +422,7 @@ package final class LongReads {
 
     /// Releases everything that a finished or canceled read holds.
     func end(_ read: LongRead) {
+        if let step = read.detachedStep { return step.isCanceled = true }
         switch read.phase {
         case .waiting:
             queue.remove(read)

@@ -25,6 +25,11 @@ package protocol LoopEnvironment: AnyObject {
     func background(
         _ work: @escaping @Sendable () -> [UInt8]?, then done: @escaping ([UInt8]?) -> Void
     ) -> Bool
+    /// Like `compute`, but on threads that may wait for the disk.
+    func readDisk(
+        _ queue: DiskQueue, _ work: @escaping @Sendable () -> Bool,
+        then done: @escaping (Bool) -> Void
+    ) -> Bool
     /// Runs `body` on this loop in a later turn.
     func later(_ body: @escaping () -> Void)
     /// Runs `body`, a step of long work, after this loop has polled its connections; steps run round-robin.
@@ -50,6 +55,13 @@ extension LoopEnvironment {
     func background(
         _ work: @escaping @Sendable () -> [UInt8]?, then done: @escaping ([UInt8]?) -> Void
     ) -> Bool { compute(work, then: done) }
+
+    func readDisk(
+        _ queue: DiskQueue, _ work: @escaping @Sendable () -> Bool,
+        then done: @escaping (Bool) -> Void
+    ) -> Bool {
+        compute({ work() ? [] : nil }, then: { done($0 != nil) })
+    }
 
     var nowNanoseconds: Int64 { Int64(now.milliseconds) * 1_000_000 }
 }

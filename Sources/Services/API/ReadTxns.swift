@@ -71,7 +71,7 @@ final class ReadTxns {
 
     /// Runs a read-only transaction on local state (Rules.md T4); returns its cost in units of `KeyReader.work`.
     private func read(
-        _ call: any ServiceCall, _ request: TxnRequest
+        _ call: any ServiceCall, _ request: TxnRequest, cold: ColdRead? = nil
     ) throws(CallFailure) -> Int {
         var refusal: EtcdError?
         var failure: CallFailure?
@@ -79,14 +79,15 @@ final class ReadTxns {
         // If memory is short, allow only a smaller response. If it turns out larger, retry when there is memory.
         let responseBytesMax = context.limits.responseBytesMax
         let bytesMax = min(responseBytesMax, context.memory.responseBytesMax(for: call.readSpeed))
-        let message = try context.reading { (reader, state) throws(StorageError) -> [UInt8] in
+        let attempt = try context.reading {
+            (reader, state) throws(StorageError) -> ReadAttempt<[UInt8]> in
             do throws(CallFailure) {
                 try auth.authorize(call, reading: state) { (access) throws(EtcdError) in
                     try access.checkReads(request)
                 }
             } catch {
                 failure = error
-                return []
+                return .done([])
             }
             let (before, loads) = (reader.work, reader.connection.pageLoads)
             defer {
@@ -97,20 +98,19 @@ final class ReadTxns {
             let view = TxnView(
                 reader: reader, revision: state.revision, compacted: state.compacted,
                 responseBytesMax: bytesMax, allowance: allowance)
-            do throws(RequestFailure) {
-                let path = try view.path(of: request)
-                try view.check(request, path) { _ in true }
-                context.status.counts.add(path.reads(of: request))
-                return try view.run(request, path, header: context.header(revision: state.revision))
-            } catch {
-                switch error {
-                case .refused(let reason): refusal = reason
-                case .store(let failure): throw failure
-                }
-                return []
+            return try reader.connection.attempt(waits: cold?.waits ?? false) {
+                () throws(StorageError) in
+                try execute(request, in: view, refusal: &refusal)
             }
         }
         if let failure { throw failure }
+        let message: [UInt8]
+        switch attempt {
+        case .done(let response): message = response
+        case .uncached(let page):
+            retry(call, request, after: page, cold ?? ColdRead())
+            return work
+        }
         let exceededReducedLimit = refusal == .responseTooLarge && bytesMax < responseBytesMax
         if exceededReducedLimit
             || message.count <= ClientMemory.smallBytesMax
@@ -127,6 +127,40 @@ final class ReadTxns {
         if let refusal { throw CallFailure(refusal) }
         replicaClient.complete(call, message)
         return work
+    }
+
+    /// Returns the response, which is empty if `refusal` is set.
+    private func execute(_ request: TxnRequest, in view: TxnView, refusal: inout EtcdError?)
+        throws(StorageError) -> [UInt8]
+    {
+        do throws(RequestFailure) {
+            let path = try view.path(of: request)
+            try view.check(request, path) { _ in true }
+            let response = try view.run(
+                request, path, header: context.header(revision: view.revision))
+            context.status.counts.add(path.reads(of: request))
+            return response
+        } catch {
+            switch error {
+            case .refused(let reason): refusal = reason
+            case .store(let failure): throw failure
+            }
+            return []
+        }
+    }
+
+    /// Runs a transaction again, from its beginning, once its rows are cached.
+    private func retry(
+        _ call: any ServiceCall, _ request: TxnRequest, after page: UInt32, _ cold: ColdRead
+    ) {
+        cold.fetch(page, ahead: UpcomingRows(request), of: context.pages, on: context.environment) {
+            [self] in
+            context.environment.step { [self] in
+                replicaClient.attemptIfOpen(call) { () throws(CallFailure) in
+                    _ = try read(call, request, cold: cold)
+                }
+            }
+        }
     }
 }
 

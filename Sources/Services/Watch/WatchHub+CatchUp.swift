@@ -21,10 +21,11 @@ extension WatchHub {
         isWaitingForMemory = false
         beginTransfers()
         let hasMoved = if let undeliveredStep { distribute(undeliveredStep) } else { false }
-        if !hasMoved { continueReading(through: delivered) }
+        if !hasMoved, !cold.isFetching { continueReading(through: delivered) }
         promoteCaughtUp(after: delivered)
         reportSlowWatchers()
         respondToProgressRequests()
+        guard !cold.isFetching else { return }
         if pausedStep != nil || behind.contains(where: \.canCatchUp) { scheduleCatchUp() }
     }
 
@@ -86,9 +87,10 @@ extension WatchHub {
                 {
                     return state.compacted + 1
                 }
-                try step.read(reader)
+                try attempt(step, on: reader)
                 return nil
             }
+            guard !cold.isFetching else { return }
             guard let compacted = compactedRevision else {
                 if step.isPaused { pausedStep = step } else { distribute(step) }
                 return
@@ -106,6 +108,24 @@ extension WatchHub {
             for watcher in step.watchers { watcher.pending = [] }
             store.report(error)
             scheduleRetry()
+        }
+    }
+
+    /// Reads a step, or discards it at an uncached page, and has its changes fetched for the next one.
+    private func attempt(_ step: CatchUpStep, on reader: KeyReader) throws(StorageError) {
+        // A paused step waits for the disk, because it would have to read its large revision again and again.
+        let attempt = try reader.connection.attempt(waits: cold.waits || step.isPaused) {
+            () throws(StorageError) in
+            try step.read(reader)
+        }
+        guard case .uncached(let page) = attempt else { return cold.advanced() }
+        for watcher in step.watchers { watcher.pending = [] }
+        let changes = UpcomingRows.history(
+            from: step.position, count: WatchLimits.catchUpChangesMax,
+            keys: step.watchers.map(\.range.bounds),
+            previous: step.watchers.filter(\.wantsPrevious).map(\.range.bounds))
+        cold.fetch(page, ahead: changes, of: store.pages, on: environment) { [self] in
+            scheduleCatchUp()
         }
     }
 

@@ -39,6 +39,8 @@ package final class WatchHub {
     var undeliveredStep: CatchUpStep?
     /// A step that paused within a large revision; no other step starts until it finishes.
     var pausedStep: CatchUpStep?
+    /// The cache misses of catching up; no step starts while their pages are fetched.
+    let cold = ColdRead()
     /// The maximum number of watches in the next catch-up step.
     var watchesPerStep = WatchLimits.catchUpWatchesMin
     /// How many changes may still be read by steps in queue order, which start at the longest-waiting watch.

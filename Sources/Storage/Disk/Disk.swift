@@ -56,6 +56,8 @@ public protocol DiskFile: AnyObject, Sendable {
     func read(into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(DiskError)
         -> Int
     /// Like `read`, but returns nil if the data is known not to be in the OS page cache.
+    ///
+    /// The disk is then asked for these bytes.
     func readUnlessSlow(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(DiskError) -> Int?
@@ -63,6 +65,10 @@ public protocol DiskFile: AnyObject, Sendable {
     func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
     ) throws(DiskError) -> Int
+    /// Advises the OS to read these bytes into its page cache, and does not wait for them.
+    func prefetch(_ range: Range<UInt64>)
+    /// Turns the OS's read-ahead off for this open file, for as long as `readUnlessSlow` can detect uncached data.
+    func disableReadAhead()
     /// Writes all of `bytes` at `offset`, extending the file if need be.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError)
     /// Truncates the file, or extends it with zeros, to `size` bytes.
@@ -93,6 +99,12 @@ extension DiskFile {
     public func read(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64, whileWaiting: () -> Void
     ) throws(DiskError) -> Int { try read(into: buffer, at: offset) }
+
+    /// Does nothing; the default for disks without a page cache.
+    public func prefetch(_ range: Range<UInt64>) {}
+
+    /// Does nothing; the default for disks without a page cache.
+    public func disableReadAhead() {}
 
     /// Returns false, so that the caller writes the zeros.
     public func allocate(_ size: UInt64) throws(DiskError) -> Bool { false }

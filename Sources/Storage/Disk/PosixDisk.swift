@@ -4,6 +4,7 @@
 
 import CFileSystem
 import Glibc
+internal import Synchronization
 
 /// The file system of the operating system.
 ///
@@ -176,6 +177,11 @@ private final class PosixFile: DiskFile {
     let path: String
     let descriptor: Int32
     private let skipsSync: Bool
+    /// False once the file system or a sandbox has refused a read that does not wait.
+    private let detectsMisses = Atomic<Bool>(true)
+
+    /// Linux cuts advice off at the device's read-ahead or request size, which may be as small as this.
+    private static let adviceBytesMin = 128 << 10
 
     init(path: String, flags: Int32, skipsSync: Bool) throws(DiskError) {
         self.path = path
@@ -222,12 +228,36 @@ private final class PosixFile: DiskFile {
     func readUnlessSlow(
         into buffer: UnsafeMutableRawBufferPointer, at offset: UInt64
     ) throws(DiskError) -> Int? {
+        guard detectsMisses.load(ordering: .relaxed) else {
+            return try read(into: buffer, at: offset)
+        }
         let count = file_read_cached(
             descriptor, buffer.baseAddress, UInt(buffer.count), Int64(offset))
         if count == buffer.count { return count }
-        if count < 0, errno == EAGAIN { return nil }
+        let code = count < 0 ? errno : 0
+        if code == EAGAIN {
+            // Not every kernel has started the read.
+            prefetch(offset..<offset + UInt64(buffer.count))
+            return nil
+        }
+        if [EOPNOTSUPP, ENOSYS, EINVAL, EPERM].contains(code) {
+            detectsMisses.store(false, ordering: .relaxed)
+            posix_fadvise(descriptor, 0, 0, POSIX_FADV_NORMAL)
+        }
         // Fall back to a normal read after a short read or an error, or if the file system lacks non-blocking reads.
         return try read(into: buffer, at: offset)
+    }
+
+    func prefetch(_ range: Range<UInt64>) {
+        for start in stride(from: range.lowerBound, to: range.upperBound, by: Self.adviceBytesMin) {
+            posix_fadvise(
+                descriptor, off_t(start), off_t(range.upperBound - start), POSIX_FADV_WILLNEED)
+        }
+    }
+
+    func disableReadAhead() {
+        guard detectsMisses.load(ordering: .relaxed) else { return }
+        posix_fadvise(descriptor, 0, 0, POSIX_FADV_RANDOM)
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError) {

@@ -310,6 +310,17 @@ public final class KeyReader {
         return statement
     }
 
+    /// The key of the row that comes `offset` rows after the first one at or after `start`.
+    func key(from start: [UInt8], offset: Int) throws(StorageError) -> [UInt8] {
+        let select = connection.statement(
+            "SELECT key FROM cur WHERE key >= ? ORDER BY key LIMIT 1 OFFSET ?")
+        defer { finish(select) }
+        start.withUnsafeBytes { select.bind(1, copying: $0) }
+        select.bind(2, Int64(offset))
+        guard try select.step() else { throw Self.missingRowError }
+        return Array(select.bytes(0))
+    }
+
     /// The statement that scans all changes from `revision` on, in order, ready to step.
     func changes(from revision: PackedRevision) throws(StorageError) -> Statement {
         let statement: Statement

@@ -28,6 +28,9 @@ public final class RangeCursor {
     private var oldValueCount = 0
     private(set) var isDone = false
     private var rowCount = 0
+    // The key at which the statement last started, whether it resumed there, and `rowCount` before that row. `rewind`
+    // finds its position from these, so that no row pays for a copy of its key.
+    private var origin: (key: [UInt8], isResumed: Bool, rowCount: Int)
     /// The number of rows between two updates of `KeyReader.work` during a scan, so that budgets notice a long scan.
     static let rowsPerWorkUpdate = 1_024
     // When this budget runs out, `next` calls `mayContinue` and starts a new one.
@@ -44,6 +47,7 @@ public final class RangeCursor {
     ) throws(StorageError) {
         self.reader = reader
         self.values = values
+        origin = (Array(key), false, 0)
         asOf = revision.map { PackedRevision.last(of: $0) }
         budget = RangeCursor.newBudget(for: reader)
         let shape: KeyReader.Shape =
@@ -76,9 +80,25 @@ public final class RangeCursor {
         reader.finish(statement)
     }
 
+    /// Suspends the cursor before the row whose move or value has stopped at an uncached page (`Connection.attempt`).
+    ///
+    /// - Returns: the key from which the next move reads.
+    package func rewind() throws(StorageError) -> [UInt8] {
+        reader.finish(statement)
+        let completed = rowCount - origin.rowCount - 1
+        if completed == 0, origin.isResumed {
+            suspendedAt = origin.key
+            return origin.key
+        }
+        (rowCount, searchPosition) = (rowCount - 1, nil)
+        if completed > 0 { suspendedAt = try reader.key(from: origin.key, offset: completed - 1) }
+        return suspendedAt ?? origin.key
+    }
+
     // Moves back to the key at which the cursor was suspended, not past it: its history search may be unfinished.
     private func resume(at suspendedKey: [UInt8]) throws(StorageError) {
         suspendedAt = nil
+        origin = (suspendedKey, true, rowCount - 1)
         suspendedKey.withUnsafeBytes { statement.bind(1, copying: $0) }
         guard try statement.step(), key.elementsEqual(suspendedKey) else {
             throw KeyReader.missingRowError
@@ -161,8 +181,9 @@ public final class RangeCursor {
                 searchPosition = historical
                 return .paused
             }
+            let exists = try load(historical)
             searchPosition = nil
-            if try load(historical) { return .key }
+            if exists { return .key }
         } while !reader.isPast(budget)
         return .paused
     }
@@ -178,11 +199,11 @@ public final class RangeCursor {
 
     // Steps to the next row of the key index, which may be a deleted key's; false at the end of the range.
     private func stepToRow() throws(StorageError) -> Bool {
+        rowCount += 1
         guard try statement.step() else {
             close()
             return false
         }
-        rowCount += 1
         if rowCount % Self.rowsPerWorkUpdate == 0 { reader.count(statement) }
         return true
     }

@@ -36,6 +36,25 @@ struct PageFiles {
             } else {
                 try database.read(into: buffer, at: offset)
             }
+        Self.zero(buffer, from: count)
+    }
+
+    /// Like `read`, but returns false instead of waiting for the disk.
+    @inline(__always)
+    func readIfCached(_ page: UInt32, into buffer: UnsafeMutableRawBufferPointer) throws(DiskError)
+        -> Bool
+    {
+        guard let count = try database.readUnlessSlow(into: buffer, at: Self.offset(of: page))
+        else { return false }
+        Self.zero(buffer, from: count)
+        return true
+    }
+
+    func prefetch(from page: UInt32, count: Int) {
+        database.prefetch(Self.offset(of: page)..<Self.offset(of: page + UInt32(count)))
+    }
+
+    private static func zero(_ buffer: UnsafeMutableRawBufferPointer, from count: Int) {
         guard count < buffer.count else { return }
         UnsafeMutableRawBufferPointer(rebasing: buffer[count...]).initializeMemory(
             as: UInt8.self, repeating: 0)

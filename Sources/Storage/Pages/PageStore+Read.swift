@@ -121,11 +121,19 @@ extension PageStore {
         let buffer = UnsafeMutableRawBufferPointer(start: output, count: PageLimits.pageBytes)
         let whileWaiting = reader == readers.writer ? whileBusy : nil
         whileWaiting?()
-        do {
-            try files.read(from: page, into: buffer, whileWaiting: whileWaiting)
+        do throws(DiskError) {
+            if try files.readIfCached(page, into: buffer) { return }
+            fileCache.countMiss(ofWriter: reader == readers.writer)
+            // SQLite reads page 1 while it begins a transaction.
+            guard let reader, !reader.pointee.waitsForDisk, page > 1 else {
+                return try files.read(from: page, into: buffer, whileWaiting: whileWaiting)
+            }
+            reader.pointee.missedPage = page
+            reader.pointee.pageLoads -= 1
         } catch {
-            try retryRead(page, into: buffer)
+            return try retryRead(page, into: buffer)
         }
+        throw .uncached
     }
 
     /// Counts a page read from the file, and periodically calls `whileLoading` if the reader is the writer.

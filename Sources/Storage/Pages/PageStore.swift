@@ -13,6 +13,7 @@ public final class PageStore: @unchecked Sendable {
     // @unchecked Sendable: each field is immutable, guarded by `lock`, or confined to the writer thread.
     let files: PageFiles
     let options: PageStoreOptions
+    package let fileCache = FileCache()
     /// Set once while opening.
     private var vfs: RegisteredVFS?
 

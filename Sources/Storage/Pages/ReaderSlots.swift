@@ -19,6 +19,9 @@ struct ReaderSlot: ~Copyable {
     var isOverdue = false
     /// Whether the pin outlasts one step of its reader, as that of a snapshot or a long list does.
     let isLong = Atomic<Bool>(false)
+    /// See `Connection.attempt`; only the owner's thread uses these two.
+    var waitsForDisk = true
+    var missedPage: UInt32 = 0
     /// The number of pages read from the file for this reader; only the owner's thread uses it.
     var pageLoads = 0
     private var padding: (UInt64, UInt64, UInt64, UInt64) = (0, 0, 0, 0)

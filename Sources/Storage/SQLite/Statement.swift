@@ -40,6 +40,10 @@ public final class Statement {
     // later attempt could run with parameters missing.
     private func prepare() -> OpaquePointer? {
         guard deferredError == nil else { return nil }
+        // For the same reason, reading the schema must not stop at an uncached page.
+        let waits = connection.slot?.pointee.waitsForDisk ?? true
+        connection.slot?.pointee.waitsForDisk = true
+        defer { connection.slot?.pointee.waitsForDisk = waits }
         let code = sqlite3_prepare_v3(
             connection.handle, sql, -1, UInt32(SQLITE_PREPARE_PERSISTENT), &handle, nil)
         if code != SQLITE_OK { deferredError = connection.failure(code, during: sql) }

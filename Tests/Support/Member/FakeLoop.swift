@@ -38,12 +38,19 @@ final class FakeLoop: LoopEnvironment {
     var wallClockSeconds: Int64 = 1_000_000
     /// Whether the queue of the compute threads is full.
     var isComputeFull = false
+    /// Whether the work that runs now stands for that of another thread.
+    private(set) var isOnOtherThread = false
 
     func compute(
         _ work: @escaping @Sendable () -> [UInt8]?, then done: @escaping ([UInt8]?) -> Void
     ) -> Bool {
         guard !isComputeFull else { return false }
-        turns.append { done(work()) }
+        turns.append { [unowned self] in
+            isOnOtherThread = true
+            let result = work()
+            isOnOtherThread = false
+            done(result)
+        }
         return true
     }
 

@@ -182,6 +182,8 @@ extension StoreFile {
     }
 
     private func report(_ error: StorageError) -> Int32 {
+        // An I/O error would end the transaction, but an interrupted read-only statement leaves it open.
+        guard error != .uncached else { return SQLITE_INTERRUPT }
         store._withUnsafeGuaranteedRef { $0.recordFailure(error) }
         failure._withUnsafeGuaranteedRef { $0.error = error }
         if case .corruptPage = error { return Code.corruptPage }
