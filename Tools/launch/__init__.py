@@ -5,6 +5,7 @@
     ports       free ports
     certs       certificates
     network     a network namespace for each member
+    cgroups     memory limits
     plane       the files and command lines of a Kubernetes control plane
     control     such a control plane while it runs
 

@@ -12,8 +12,8 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 from cluster import Cluster
-from greedy import cgroups
 from greedy.report import Report
+from launch import cgroups
 from server import REPOSITORY, Server
 
 MIB = 1 << 20

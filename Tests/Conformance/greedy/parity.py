@@ -19,10 +19,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from etcdctl import TOOLS
-from greedy import cgroups
 from greedy.fleets import FAILURES, FLEETS, Clients, Fleet
 from greedy.members import MIB, MemoryGuard, disk_directory
 from greedy.run import SAMPLE_SECONDS, sequence
+from launch import cgroups
 from server import Certificates, Server, binary, make_certificates
 
 ETCD = TOOLS / "bin/etcd-3.5"

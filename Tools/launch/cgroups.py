@@ -1,6 +1,6 @@
 """cgroups.py: memory cgroups below the one that this process is in, in version 1 or 2.
 
-Belongs here: creating, reading and removing them. Never here: the processes in them (members.py).
+Belongs here: creating, reading and removing them. Never here: the processes in them (processes.py).
 Source of truth: the kernel's descriptions of cgroup v2 and of the memory controller of v1.
 """
 
@@ -79,7 +79,7 @@ def _enable_memory_controller(parent: Path, undo: ExitStack) -> None:
 
 
 def _make_child(parent: Path, name: str, undo: ExitStack) -> Path:
-    path = parent / f"martlet-greedy-{os.getpid()}-{name}"
+    path = parent / f"martlet-{os.getpid()}-{name}"
     path.mkdir()
     undo.callback(_remove, path)
     return path
