@@ -187,6 +187,23 @@ private final class ColdRig {
         #expect(call.messages.isEmpty)
     }
 
+    @Test(
+        "a long list pauses for a short preload, but not forever, and a get does not",
+        arguments: [true, false])
+    func preload(ends: Bool) throws {
+        let cold = try ColdRig()
+        cold.cool()
+        let cache = cold.rig.rig.pages.fileCache
+        (cache.state, cache.pagesLeft) = (.preloading, 100)
+        let list = cold.rig.call(.range, Self.list().encoded())
+        _ = try cold.result(.range, Self.get.encoded())
+        #expect(list.isOpen)
+        if ends { cache.pagesLeft = 0 }
+        for _ in 0..<(ends ? 1 : 100) { cold.rig.loop.pass(milliseconds: 20) }
+        cold.rig.settle()
+        #expect(list.status == .ok)
+    }
+
     @Test("a fetch that fails is left to the read itself")
     func failedFetch() throws {
         let cold = try ColdRig()

@@ -14,8 +14,10 @@ final class Preloader {
 
     /// The pages of one piece, 128 to 512 KiB; other reads and the WAL wait for one piece at most.
     private static let piecePages = 32...128
-    /// A piece that takes less time doubles, and one that takes more halves.
+    /// A piece that takes less time doubles, and one that takes more counts as slow.
     private static let pieceNanoseconds: ClosedRange<UInt64> = 8_000_000...16_000_000
+    /// The size halves after this many slow pieces in a row; fewer may only have waited for a processor.
+    private static let slowPiecesMax = 8
     /// A smaller file, below 4 MiB, is not worth a line in the log.
     private static let loggedPagesMin = 1024
 
@@ -50,15 +52,20 @@ final class Preloader {
     private static func read(
         _ total: Int, of pages: PageStore, on disk: PacedDisk, until stopping: StopSignal
     ) -> Int {
-        var (done, size) = (0, piecePages.lowerBound)
+        var (done, size, slowPieces) = (0, piecePages.lowerBound, 0)
+        defer { pages.fileCache.pagesLeft = 0 }
         while done < total, !stopping.isTriggered {
             let (begin, replicaMisses) = (MonotonicClock.nanoseconds, pages.fileCache.writerMisses)
+            pages.fileCache.pagesLeft = total - done
             let count = min(size, total - done)
             guard pages.preload(from: UInt32(done + 1), count: count) else { break }
             done += count
             let took = MonotonicClock.nanoseconds - begin
             if took < pieceNanoseconds.lowerBound { size = min(2 * size, piecePages.upperBound) }
-            if took > pieceNanoseconds.upperBound { size = max(size / 2, piecePages.lowerBound) }
+            slowPieces = took > pieceNanoseconds.upperBound ? slowPieces + 1 : 0
+            if slowPieces == slowPiecesMax {
+                (size, slowPieces) = (max(size / 2, piecePages.lowerBound), 0)
+            }
             // Every write waits for the replica's reads, so they get half of the disk's time.
             if pages.fileCache.writerMisses != replicaMisses {
                 _ = stopping.pause(until: begin + 2 * took)

@@ -21,11 +21,17 @@ final class ColdRead {
     /// Where the read last stopped, and how often in a row.
     private var position: UpcomingRows?
     private var repeats = 0
+    private var pauses = 0
 
     /// These first misses fetch only their own page, which is all that a short read needs.
     private static let singlePagesMax = 4
     /// Enough for the three b-trees that a value is found in, and for its overflow pages, which are read ahead.
     private static let repeatsMax = 24
+    /// A long read pauses for a preload with at most this much left, 512 MiB, which its single reads would only delay.
+    private static let awaitedPagesMax = 1 << 17
+    /// Its pauses take 2 s at most, well below the timeouts of clients.
+    private static let pausesMax = 100
+    private static let pauseMilliseconds: UInt64 = 20
 
     /// Records an attempt that did not stop.
     func advanced() { (waits, repeats, position) = (false, 0, nil) }
@@ -35,6 +41,15 @@ final class ColdRead {
         _ page: UInt32, ahead: UpcomingRows? = nil, of pages: PageStore,
         on environment: any LoopEnvironment, then resume: @escaping () -> Void
     ) {
+        isFetching = true
+        if ahead != nil, misses > Self.singlePagesMax, pauses < Self.pausesMax,
+            (1...Self.awaitedPagesMax).contains(pages.fileCache.pagesLeft)
+        {
+            pauses += 1
+            return environment.after(milliseconds: Self.pauseMilliseconds) { [self] in
+                fetch(page, ahead: ahead, of: pages, on: environment, then: resume)
+            }
+        }
         (misses, repeats, position) = (misses + 1, ahead == position ? repeats + 1 : 1, ahead)
         let rows = misses > Self.singlePagesMax ? ahead : nil
         let done = { [self] (isFetched: Bool) in
@@ -50,7 +65,6 @@ final class ColdRead {
                 return false
             }
         }
-        isFetching = true
         if !environment.readDisk(rows == nil ? .page : .bulk, work, then: done) {
             environment.step { done(false) }
         }

@@ -16,12 +16,19 @@ package final class FileCache: Sendable {
     }
 
     private let atomicState = Atomic<Int>(State.whole.rawValue)
+    private let atomicPagesLeft = Atomic<Int>(0)
     private let atomicMisses = Atomic<Int>(0)
     private let atomicWriterMisses = Atomic<Int>(0)
 
     package var state: State {
         get { State(rawValue: atomicState.load(ordering: .relaxed)) ?? .partial }
         set { atomicState.store(newValue.rawValue, ordering: .relaxed) }
+    }
+
+    /// The pages that a running preload has yet to read; otherwise 0.
+    package var pagesLeft: Int {
+        get { atomicPagesLeft.load(ordering: .relaxed) }
+        set { atomicPagesLeft.store(newValue, ordering: .relaxed) }
     }
 
     /// How often a page was found uncached.
