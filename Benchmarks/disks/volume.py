@@ -16,7 +16,8 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
-from disks import models
+# The lint checks this file as a script, without Benchmarks as its import root.
+from disks import models  # type: ignore[import-not-found, unused-ignore]
 
 OPTIONS = "loop,noinit_itable"
 
