@@ -32,6 +32,7 @@ from power.host import Host
 from power.job import Job
 from power.ledger import PREFIX, SMALL, Ledger, LostWrite
 from power.tally import Outcome
+from wal_files import BOUND, check_bound
 
 # Nothing that works takes this long, even on an overloaded machine.
 SECONDS = 150
@@ -275,6 +276,9 @@ class Rig:
             for host in self.hosts:
                 host.boot(moment, *boots[host])
             booted = self.now  # Before this, some hosts still have the disks of the recording's end.
+            for host in self.hosts:
+                for path in host.root.rglob(BOUND):
+                    check_bound(path.parent)
             crash.phase.check(self, crash)
         except AssertionError as failure:
             if self.job.is_control and isinstance(failure, LostWrite):

@@ -31,7 +31,7 @@ from power.tally import Outcome
 
 STATES_PER_CASE = 2
 REACTION_SECONDS = 5
-FILES = {"WAL": "log/*.wal", "db": "db", "db.pages": "db.pages", "db.meta": "db.meta"}
+FILES = {"WAL": "log/*.wal", "the bound": "log/prepare.tmp", "db": "db", "db.pages": "db.pages", "db.meta": "db.meta"}
 # A checkpoint is due after a twentieth of this, so that a few large writes cause one.
 MEMORY_LIMIT = f"--martlet-memory-limit={128 << 20}"
 MARKED = PREFIX + b"marked"
