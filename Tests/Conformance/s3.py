@@ -39,6 +39,7 @@ class Request(BaseHTTPRequestHandler):
     """One request; the server is a `Bucket`'s."""
 
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def answer(self, status: int, body: str | bytes = "", **headers: str) -> None:
         body = body.encode() if isinstance(body, str) else body
@@ -136,6 +137,7 @@ class Bucket:
         self.interim = b""  # sent before each response
         self.lock = threading.Lock()
         self.server = ThreadingHTTPServer(("127.0.0.1", 0), Request)
+        self.server.socket.listen(64)
         self.server.bucket = self
         self.url = f"http://127.0.0.1:{self.server.server_port}"
 
