@@ -25,13 +25,15 @@ package enum UpcomingRows: Equatable, Sendable {
     static let batchRowsMax = 128
 
     /// The rows that a read-only transaction may need in either branch.
-    package init(_ txn: TxnRequest) {
+    ///
+    /// - Parameter newest: the store's revision; nothing has checked the revisions of the branch that is not taken.
+    package init(_ txn: TxnRequest, newest: Int64) {
         var ranges = txn.compare.map {
             Keys(
                 bounds: KeyBounds(key: $0.key, rangeEnd: $0.rangeEnd), revision: nil,
                 values: $0.target == .value ? .full : .none)
         }
-        for case .range(let request) in txn.success + txn.failure {
+        for case .range(let request) in txn.success + txn.failure where request.revision <= newest {
             let revision = request.revision > 0 ? request.revision : nil
             if !request.keysOnly, !request.countOnly {
                 ranges.append(

@@ -153,7 +153,8 @@ final class ReadTxns {
     private func retry(
         _ call: any ServiceCall, _ request: TxnRequest, after page: UInt32, _ cold: ColdRead
     ) {
-        cold.fetch(page, ahead: UpcomingRows(request), of: context.pages, on: context.environment) {
+        let rows = UpcomingRows(request, newest: context.status.published.revision)
+        cold.fetch(page, ahead: rows, of: context.pages, on: context.environment) {
             [self] in
             context.environment.step { [self] in
                 replicaClient.attemptIfOpen(call) { () throws(CallFailure) in
