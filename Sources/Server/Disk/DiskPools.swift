@@ -18,7 +18,7 @@ struct DiskPools: Sendable {
 
     subscript(queue: DiskQueue) -> ComputePool { queue == .page ? page : bulk }
 
-    /// Calls `done` once each pool has had a free thread.
+    /// Calls `done` unless a read hangs.
     func ping(_ done: @escaping @Sendable () -> Void) {
         page.ping { bulk.ping(done) }
     }
