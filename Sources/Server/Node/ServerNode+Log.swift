@@ -199,6 +199,13 @@ extension ServerNode {
                     "file": "\(torn.file)", "offset": "\(torn.offset)", "bytes": "\(torn.bytes)",
                 ])
         }
+        if opened.log.wasBoundWrong {
+            logger.warning(
+                """
+                the WAL reaches beyond its recorded bound; its files were copied while the member ran, or the \
+                disk lost a write
+                """)
+        }
         if let corruption = opened.logCorruption {
             log(ReplicaEvent.logCorrupt(corruption), logger)
         }

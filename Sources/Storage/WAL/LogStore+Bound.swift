@@ -88,6 +88,12 @@ extension LogStore {
     /// Replaces the file's content; without space or a file descriptor, leaves it empty or absent and returns false.
     private func writeBound(_ bytes: [UInt8]) throws(DiskError) -> Bool {
         do throws(DiskError) {
+            // NFS may report a full disk only at the sync, which would fail every start.
+            if try boundFile?.size() ?? 0 == 0,
+                try disk.freeBytes(directory) < UInt64(LogLimits.controlReserveBytes)
+            {
+                return false
+            }
             let file = try openBoundFile()
             try file.write(bytes, at: 0)
             if try file.size() > UInt64(bytes.count) { try file.truncate(to: UInt64(bytes.count)) }
