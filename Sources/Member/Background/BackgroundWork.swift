@@ -361,7 +361,7 @@ struct BackgroundWork {
         // before followers have read the watch events of those revisions.
         if due.compacts, !executor.compaction.isNew { try compact(on: executor, output: output) }
         if due.defragments { try stepDefragmentation(on: executor) }
-        if due.rewritesValues { try rewriteValues(on: executor, output: output) }
+        if due.rewritesValues { try rewriteValues(on: executor) }
         if due.countsQuotas {
             try quotaCounting.step(
                 on: executor, limit: stepLimitMax, pageLoadsMax: pageLoadsPerStepMax)
@@ -473,12 +473,10 @@ struct BackgroundWork {
         stepBegan = executor.now
     }
 
-    private mutating func rewriteValues(
-        on executor: Executor, output: any ReplicaOutput
-    ) throws(RequestFailure) {
+    private mutating func rewriteValues(on executor: Executor) throws(RequestFailure) {
         let pageLoadsMax = pageLoadsPerStepMax
         let isDone = try storing { () throws(StorageError) in
-            try rewriting.step(on: executor, pageLoadsMax: pageLoadsMax, output: output)
+            try rewriting.step(on: executor, pageLoadsMax: pageLoadsMax)
         }
         rewriting.hold(until: executor.now.advanced(milliseconds: sleepMilliseconds))
         stepBegan = executor.now

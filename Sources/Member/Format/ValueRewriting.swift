@@ -75,7 +75,7 @@ struct ValueRewriting {
 
     /// Runs one step; returns whether it finished a conversion or a cleanup.
     mutating func step(
-        on executor: Executor, pageLoadsMax: Int, output: any ReplicaOutput
+        on executor: Executor, pageLoadsMax: Int
     ) throws(StorageError) -> Bool {
         let converter = executor.converter
         if converter.state.cursor != nil {
@@ -84,7 +84,7 @@ struct ValueRewriting {
             guard try beginCleanupIfDue(on: executor) else { return false }
             try continueCleanup(on: converter, now: executor.now, pageLoadsMax: pageLoadsMax)
             if converter.cleanup.isRunning { return false }
-            output.report(.cleanedUp(wasRequested: request == .running))
+            executor.batch.report = .cleanedUp(wasRequested: request == .running)
             if request == .running { request = .none }
         }
         limit = limitMax

@@ -57,6 +57,8 @@ struct ProposedBatch {
     var grants: [Int64] = []
     /// The size of the changed pages, which is the memory that a follower needs to apply the batch.
     var pageBytes = 0
+    /// Reported when the batch is published.
+    var report: ReplicaEvent?
     fileprivate(set) var callCount = 0
     fileprivate(set) var responseBytes = 0
     /// The number of responses that were attached later, because they depend on the batch.

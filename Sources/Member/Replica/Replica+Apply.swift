@@ -103,6 +103,7 @@ extension Replica {
     /// Completes a committed batch: updates statistics, reports expiries, starts lease TTLs and sends responses.
     func conclude(_ batch: ProposedBatch) {
         status.counts.add(batch.operations)
+        if let event = batch.report { output.report(event) }
         if let leaseExpired { batch.expiries.forEach(leaseExpired) }
         for lease in batch.grants { tip?.executor.leases.begin(lease, now: now) }
         for response in batch.responses where !sender.delay(response, of: batch) {

@@ -152,6 +152,7 @@ extension Replica {
             if !isTaken { failBatch(begun, responses, EtcdError.leaderChanged.status) }
         } else {
             status.counts.add(executor.takeOperations())
+            if let event = executor.batch.report { output.report(event) }
             respond(responses)
         }
     }
@@ -262,7 +263,7 @@ extension Replica {
                 changesMembers: executor.memberRegistry.hasChanged,
                 operations: executor.takeOperations(),
                 expiries: executor.batch.expiries, grants: executor.batch.grants,
-                pageBytes: pageBytes))
+                pageBytes: pageBytes, report: executor.batch.report))
         #if SIMULATION
             if ServerBug.answeredBeforeCommit.isPlanted {
                 // Index 0 bypasses `checkResponse`, so that the checkers must find this bug in the client histories.

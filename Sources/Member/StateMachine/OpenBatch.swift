@@ -26,6 +26,8 @@ struct OpenBatch {
     /// The deletions caused by lease expiry.
     private(set) var expiries: [LeaseExpiry] = []
     private(set) var grants: [Int64] = []
+    /// What to report once the batch is committed.
+    var report: ReplicaEvent?
     /// The first revision whose time is recorded, if a standby's batch has revisions of unknown age.
     var firstTimedRevision: Int64?
 

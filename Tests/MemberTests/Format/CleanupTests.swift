@@ -164,6 +164,16 @@ private final class CleanupRig {
         #expect(try member.count() == all - step)
     }
 
+    @Test("its end is reported only once that is committed")
+    func reported() throws {
+        let member = try CleanupRig()
+        member.rig.send(.defragment)
+        for _ in 0..<3 { member.rig.turn(after: 20) }
+        #expect(member.finished == [])
+        member.wait(steps: 3)
+        #expect(member.finished == [true])
+    }
+
     @Test("a stored time postpones it by one interval at most, and an outvoted clock is corrected")
     func wrongClocks() {
         func secondsLeft(after last: Int64, peers: [Int64] = []) -> UInt64 {
