@@ -1,7 +1,7 @@
 // CleanupTimer.swift: turns the stored time of the last cleanup into a deadline on this leader's monotonic clock.
 // Belongs here: the interval, and wrong wall clocks. Never here: the cleanup's steps (ValueRewriting.swift).
-// Why: only the wall clock outlives a process. It is read when a writer is opened or a cleanup begins, so a jump in
-// between has no effect.
+// Why: only the wall clock outlives a process. It is read when a writer is opened, a compaction ends or a cleanup
+// begins, so a jump in between has no effect.
 
 internal import Etcd
 internal import Storage

@@ -47,6 +47,9 @@ struct ValueRewriting {
         if request == .running { request = .waiting }
     }
 
+    /// Notices a wall clock that has been set since the start, as on a host without a battery for its clock.
+    mutating func noteCompaction(now: Tick) { timer.readClock(now: now) }
+
     /// Drops an operator's request; the next leader continues a cleanup that has begun, at the scheduled pace.
     mutating func stopLeading() { request = .none }
 

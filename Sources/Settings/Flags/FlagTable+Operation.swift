@@ -84,7 +84,7 @@ extension FlagTable {
             "martlet-cleanup-interval", default: "24h", .limits, .period(\.cleanupInterval),
             """
             Interval between cleanups, which remove overwritten values that outlive compaction. Each \
-            rewrites the large values that were updated. "etcdctl defrag" starts one now.
+            rewrites the large values that were updated. "etcdctl defrag --cluster" starts one now.
             """),
     ]
 

@@ -70,6 +70,8 @@ private final class CleanupRig {
         rig.settle(after: UInt64(milliseconds))
     }
 
+    func stepClock(hours: Int64) { clock.milliseconds.withLock { $0 += hours * 3_600_000 } }
+
     func wait(hours: Int) { wait(milliseconds: hours * 3_600_000) }
 
     func wait(steps: Int) {
@@ -172,6 +174,15 @@ private final class CleanupRig {
         #expect(member.finished == [])
         member.wait(steps: 3)
         #expect(member.finished == [true])
+    }
+
+    @Test("a clock that is set after the start counts from the next compaction")
+    func lateClock() throws {
+        let member = try CleanupRig()
+        member.stepClock(hours: 24)
+        member.updateAndCompact()
+        member.wait(steps: 10)
+        #expect(member.finished == [false])
     }
 
     @Test("a stored time postpones it by one interval at most, and an outvoted clock is corrected")
