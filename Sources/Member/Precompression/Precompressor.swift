@@ -38,6 +38,8 @@ package final class Precompressor: Sendable {
     /// Queues the values of requests that are about to enter the replica's inbox; any thread.
     func add(_ requests: inout [ReplicaRequest]) {
         guard status.replica.writesMostlyBases, status.raft.leader == member else { return }
+        // Values that the replica has passed still count against the account.
+        queue.withLock { if !$0.isRunning { $0.values.removeAll { !$0.isWaiting } } }
         var added: [WaitingValue] = []
         for index in requests.indices where requests[index].byteCount >= KeyWriter.encodedBytesMin {
             let values = requests[index].body.largeValues.compactMap { WaitingValue($0, account) }
@@ -47,7 +49,6 @@ package final class Precompressor: Sendable {
         }
         guard !added.isEmpty else { return }
         let starts = queue.withLock { queue in
-            if !queue.isRunning { queue.values.removeAll { !$0.isWaiting } }
             queue.values += added
             guard !queue.isRunning else { return false }
             queue.isRunning = queue.values.count >= Self.valuesPerWakeupMin
