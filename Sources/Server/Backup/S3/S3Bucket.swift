@@ -145,10 +145,10 @@ struct S3Bucket: Sendable {
     ) throws(S3Error) -> HTTPClient.Response {
         throttle.enter()
         defer { throttle.leave() }
-        var retries = 0
+        var (retries, limit) = (0, Self.retriesMax)
         while true {
             do throws(S3Error) {
-                let response = try throttle.attempt(stopping: stopping) { () throws(S3Error) in
+                let response = try throttle.attempt { () throws(S3Error) in
                     try sendRequestOnce(
                         method, name, query, body: body,
                         timeoutsMax: failsFast || method == "GET"
@@ -162,9 +162,7 @@ struct S3Bucket: Sendable {
                 }
                 return response
             } catch {
-                let limit =
-                    error.isThrottling && method == "GET"
-                    ? Self.throttledRetriesMax : Self.retriesMax
+                if error.isThrottling, method == "GET" { limit = Self.throttledRetriesMax }
                 guard error.isRetryable, !failsFast, retries < limit else { throw error }
                 if error.isThrottling { onThrottling() }
                 let mean = min(Self.backoffNanosecondsMin << retries, Self.backoffNanosecondsMax)

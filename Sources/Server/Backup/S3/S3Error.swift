@@ -64,7 +64,7 @@ struct S3Refusal {
                 "SignatureDoesNotMatch":
                 self = .staleKey
             case "InternalError", "RequestTimeout", "ServiceUnavailable": self = .temporary
-            case "SlowDown": self = .slowDown
+            case "SlowDown", "SlowDownRead", "SlowDownWrite": self = .slowDown
             default: self = .other
             }
         }
@@ -73,8 +73,6 @@ struct S3Refusal {
     let status: Int
     let cause: Cause
     let isTransient: Bool
-    /// The value of the header `Retry-After`; 0 if it is absent or a date.
-    private(set) var retryAfterSeconds: UInt64 = 0
     /// For display only, such as "AccessDenied: Access Denied".
     let reason: String
 
@@ -93,7 +91,6 @@ struct S3Refusal {
         isTransient =
             response.status >= 500 || [408, 429].contains(response.status) || cause == .temporary
             || cause == .slowDown
-        retryAfterSeconds = response.header("retry-after").flatMap { UInt64($0) } ?? 0
         reason = String(text.prefix(Self.reasonLengthMax)) + note
     }
 

@@ -1,8 +1,8 @@
 // S3Throttle.swift: limits the concurrent requests to a bucket to what it accepts.
-// Belongs here: the limit, and the pause that a bucket asks for. Never here: retrying (S3Bucket.swift).
+// Belongs here: the limit. Never here: retrying (S3Bucket.swift).
 // The limit grows by one with each round of successes, and halves with a round that has a failure (AIMD).
+// `Retry-After` is ignored: MinIO asks for a minute with every refusal, which would stop the archive for that long.
 
-internal import Machine
 internal import Storage
 
 /// Admits the requests of any number of threads in the order of their arrival.
@@ -27,15 +27,11 @@ final class S3Throttle: @unchecked Sendable {
         }
     }
 
-    /// The longest `Retry-After` that is obeyed, so that one wrong header cannot stop the backup for long.
-    private static let pauseSecondsMax: UInt64 = 30
-
     private let monitor = Monitor()
     private let changed = MonitorCondition()
     private var window = Window()
     private var arrived = 0
     private var finished = 0
-    private var pausedUntil: UInt64 = 0
 
     /// Blocks until a request may begin; it keeps its slot until `leave`, so that none replaces it while it backs off.
     func enter() {
@@ -53,24 +49,17 @@ final class S3Throttle: @unchecked Sendable {
         }
     }
 
-    /// Makes one attempt at a request, after any pause that the bucket has asked for, and learns from its outcome.
+    /// Makes one attempt at a request, and learns from its outcome.
     func attempt<Response>(
-        stopping: StopSignal, _ send: () throws(S3Error) -> Response
+        _ send: () throws(S3Error) -> Response
     ) throws(S3Error) -> Response {
-        guard stopping.pause(until: locked { pausedUntil }) else { throw .stopped }
         let round = locked { window.round }
         do throws(S3Error) {
             let response = try send()
             locked { window.noteSuccess() }
             return response
         } catch {
-            guard error.isRetryable else { throw error }
-            locked {
-                window.noteFailure(sentIn: round)
-                guard case .refused(let refusal) = error else { return }
-                let pause = min(refusal.retryAfterSeconds, Self.pauseSecondsMax) * 1_000_000_000
-                pausedUntil = max(pausedUntil, MonotonicClock.nanoseconds + pause)
-            }
+            if error.isRetryable { locked { window.noteFailure(sentIn: round) } }
             throw error
         }
     }
