@@ -35,9 +35,10 @@ ssize_t pread(int descriptor, void *buffer, size_t count, off_t offset) {
     return -1;
 }
 
-/* The server falls back to pread. */
+/* What cannot be read is not cached, so the server goes on to pread. */
 ssize_t preadv2(int descriptor, const struct iovec *parts, int count, off_t offset, int flags) {
-    errno = EOPNOTSUPP;
+    if (fault_at(descriptor, offset, parts->iov_len) == NONE) return preadv(descriptor, parts, count, offset);
+    errno = EAGAIN;
     return -1;
 }
 

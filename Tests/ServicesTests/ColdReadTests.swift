@@ -106,10 +106,15 @@ private final class ColdRig {
             list { ($0.sortTarget, $0.sortOrder, $0.limit) = (.value, .descend, 30) },
             list { $0.minModRevision = 120 },
         ]
+        let future = list { $0.revision = 1 << 62 }
         let watch = WatchCreateRequest(key: [0], rangeEnd: [0], startRevision: 1, prevKV: true)
         let others: [(Method, [UInt8])] = [
             (.rangeStream, list().encoded()),
-            (.txn, TxnRequest(success: [.range(list()), .range(get)]).encoded()),
+            (
+                .txn,
+                TxnRequest(success: [.range(list()), .range(get)], failure: [.range(future)])
+                    .encoded()
+            ),
             (.hashKV, HashKVRequest().encoded()), (.snapshot, []),
             (.watch, WatchRequest.create(watch).encoded()),
         ]
