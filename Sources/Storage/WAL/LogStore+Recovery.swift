@@ -273,14 +273,24 @@ extension LogStore {
     ///
     /// The cached blocks are evicted first, or the file system could take them for written although a failed sync has
     /// left them only reserved. A partial block would then have to be read from the disk, which may fail.
-    private static func rewriteBlocks(
+    static func rewriteBlocks(
         of file: any DiskFile, with bytes: [UInt8], at offset: Int
     ) throws(DiskError) {
         let block = LogLimits.blockBytes
         let before = offset % block
         var blocks = [UInt8](
             repeating: 0, count: (before + bytes.count + block - 1) / block * block)
-        try file.read(into: &blocks, at: UInt64(offset - before))
+        do throws(DiskError) {
+            try file.read(into: &blocks, at: UInt64(offset - before))
+        } catch {
+            guard error.isMediaError else { throw error }
+            // ext4 can refuse to read the blocks of a failed write once they are evicted. Only the earlier frames in
+            // the first block are needed, because no frame follows `bytes`.
+            var earlier = [UInt8](repeating: 0, count: before)
+            try file.read(into: &earlier, at: UInt64(offset - before))
+            let rest = min(blocks.count - before, Int(try file.size()) - offset)
+            blocks = earlier + [UInt8](repeating: 0, count: rest)
+        }
         blocks = blocks.prefix(before) + bytes + blocks.dropFirst(before + bytes.count)
         // Replay needs the earlier blocks, but the kernel evicts only folios that lie wholly within the range.
         file.dropCache(from: UInt64(offset - offset % LogLimits.folioBytesMax))
