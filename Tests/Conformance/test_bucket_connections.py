@@ -212,19 +212,19 @@ def test_a_changed_ca_file_applies_despite_open_connections(bucket: SecureBucket
         put_archived(server, client)
 
 
-def test_a_command_waits_as_the_bucket_asks_and_shows_its_progress(bucket: SecureBucket) -> None:
+def test_a_command_backs_off_when_the_bucket_asks_and_shows_its_progress(bucket: SecureBucket) -> None:
     arrivals: list[float] = []
 
     def throttle(request: Connection) -> bool:
         if request.path != bucket.log_files[-2]:
             return False
         arrivals.append(time.monotonic())
-        if is_first := len(arrivals) == 1:
-            request.answer(503, "<Error><Code>SlowDown</Code></Error>", Retry_After="4")
-        return is_first
+        if is_refused := len(arrivals) <= 3:
+            request.answer(503, "<Error><Code>SlowDown</Code></Error>", Retry_After="60")
+        return is_refused
 
     bucket.intercept = throttle
     messages = verify().stderr
-    assert arrivals[1] - arrivals[0] >= 4
+    assert 2.6 <= arrivals[3] - arrivals[0] < 60
     assert messages.count("limits the request rate") == 1
     assert re.search(r"(?m)^replaying the log: \d+ % \(file \d+ of \d+\)$", messages) and "\x1b" not in messages
