@@ -18,7 +18,7 @@ These run on modelled slow disks, and need root, /dev/fuse and libfuse3-dev:
   card, cloud      maintenance on an SD card and on a cloud volume, beside a client that sends small puts
   C-card, C-cloud  C on those disks; they need --kube-bin
   growth           a new member with ten times the data, without etcd; runs once
-  cold             lists and a new member's copy with a cold cache, on the cloud volume
+  cold-cache       lists and a new member's copy with a cold cache, on the cloud volume
   log-start        a start with a cold cache, on the card
   cleanup          the daily removal of overwritten values
 
@@ -46,7 +46,7 @@ from kubebench import BUILD, HERE, Line, execute, number, program, ratio, say
 from summary import MAX_OTHER, other
 
 API_SERVER_PARTS = ["C", *(f"C-{disk}" for disk in models.MODELS)]
-DISK_PARTS = [*diskbench.PARTS, *API_SERVER_PARTS[1:], "cold", "log-start", "cleanup"]
+DISK_PARTS = [*diskbench.PARTS, *API_SERVER_PARTS[1:], "cold-cache", "log-start", "cleanup"]
 # These print Markdown tables, which also list what failed.
 ROOT_PARTS = [*kubebench.ROWS, "serial", "bucket", *DISK_PARTS]
 PARTS = ["node", "cluster", "bigdata", "snapshot", *ROOT_PARTS]
