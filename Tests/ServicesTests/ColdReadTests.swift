@@ -204,7 +204,7 @@ private final class ColdRig {
         _ = try cold.result(.range, Self.get.encoded())
         #expect(list.isOpen)
         if ends { cache.pagesLeft = 0 }
-        for _ in 0..<(ends ? 1 : 100) { cold.rig.loop.pass(milliseconds: 20) }
+        for _ in 0..<(ends ? 1 : 150) { cold.rig.loop.pass(milliseconds: 20) }
         cold.rig.settle()
         #expect(list.status == .ok)
     }

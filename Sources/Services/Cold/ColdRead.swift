@@ -29,8 +29,8 @@ final class ColdRead {
     private static let repeatsMax = 24
     /// A long read pauses for a preload with at most this much left, 512 MiB, which its single reads would only delay.
     private static let awaitedPagesMax = 1 << 17
-    /// Its pauses take 2 s at most, well below the timeouts of clients.
-    private static let pausesMax = 100
+    /// Its pauses take 3 s at most, which is below the usual timeouts of clients.
+    private static let pausesMax = 150
     private static let pauseMilliseconds: UInt64 = 20
 
     /// Records an attempt that did not stop.
