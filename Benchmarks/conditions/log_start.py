@@ -8,7 +8,7 @@ that disk is started and stopped once more. Each disk is then mounted on the mod
 A start lasts from the launch until a linearizable read returns the last write; the program itself is cached. The
 reads are those of the whole device. Needs root.
 
-etcd reads its WAL from its last snapshot on, and takes one after a number of entries. With values this large it would
+etcd releases its WAL only behind a snapshot, and takes one after a number of entries. With values this large it would
 never take one, so it gets a --snapshot-count that amounts to about 32 MiB.
 """
 
