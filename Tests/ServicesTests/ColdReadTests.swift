@@ -193,17 +193,20 @@ private final class ColdRig {
     }
 
     @Test(
-        "a long list pauses for a short preload, but not forever, and a get does not",
+        "a long list pauses for a short preload, but not forever, and a get or a transaction does not",
         arguments: [true, false])
     func preload(ends: Bool) throws {
         let cold = try ColdRig()
         cold.cool()
         let cache = cold.rig.rig.pages.fileCache
-        (cache.state, cache.pagesLeft) = (.preloading, 100)
+        (cache.state, cache.millisecondsLeft) = (.preloading, 100)
+        _ = try cold.result(.txn, TxnRequest(success: [.range(Self.list())]).encoded())
+        cold.cool()
+        (cache.state, cache.millisecondsLeft) = (.preloading, 100)
         let list = cold.rig.call(.range, Self.list().encoded())
         _ = try cold.result(.range, Self.get.encoded())
         #expect(list.isOpen)
-        if ends { cache.pagesLeft = 0 }
+        if ends { cache.millisecondsLeft = 0 }
         for _ in 0..<(ends ? 1 : 150) { cold.rig.loop.pass(milliseconds: 20) }
         cold.rig.settle()
         #expect(list.status == .ok)

@@ -53,10 +53,12 @@ final class Preloader {
         _ total: Int, of pages: PageStore, on disk: PacedDisk, until stopping: StopSignal
     ) -> Int {
         var (done, size, slowPieces) = (0, piecePages.lowerBound, 0)
-        defer { pages.fileCache.pagesLeft = 0 }
+        let start = MonotonicClock.nanoseconds
+        defer { pages.fileCache.millisecondsLeft = 0 }
         while done < total, !stopping.isTriggered {
             let (begin, replicaMisses) = (MonotonicClock.nanoseconds, pages.fileCache.writerMisses)
-            pages.fileCache.pagesLeft = total - done
+            let elapsed = Int((begin - start) / 1_000_000)
+            pages.fileCache.millisecondsLeft = 1 + elapsed * (total - done) / max(done, 1)
             let count = min(size, total - done)
             guard pages.preload(from: UInt32(done + 1), count: count) else { break }
             done += count

@@ -21,17 +21,20 @@ final class ColdRead {
     /// Where the read last stopped, and how often in a row.
     private var position: UpcomingRows?
     private var repeats = 0
-    private var pauses = 0
+    /// How much longer the read may pause for a preload, which its single reads would only delay.
+    private var pauseMillisecondsLeft: Int
 
     /// These first misses fetch only their own page, which is all that a short read needs.
     private static let singlePagesMax = 4
     /// Enough for the three b-trees that a value is found in, and for its overflow pages, which are read ahead.
     private static let repeatsMax = 24
-    /// A long read pauses for a preload with at most this much left, 512 MiB, which its single reads would only delay.
-    private static let awaitedPagesMax = 1 << 17
-    /// Its pauses take 3 s at most, which is below the usual timeouts of clients.
-    private static let pausesMax = 150
-    private static let pauseMilliseconds: UInt64 = 20
+    /// A list pauses this long in all, which is below the usual timeouts of clients.
+    private static let pauseMillisecondsMax = 3000
+    private static let pauseMilliseconds = 20
+
+    init(awaitsPreload: Bool = false) {
+        pauseMillisecondsLeft = awaitsPreload ? Self.pauseMillisecondsMax : 0
+    }
 
     /// Records an attempt that did not stop.
     func advanced() { (waits, repeats, position) = (false, 0, nil) }
@@ -42,11 +45,11 @@ final class ColdRead {
         on environment: any LoopEnvironment, then resume: @escaping () -> Void
     ) {
         isFetching = true
-        if ahead != nil, misses > Self.singlePagesMax, pauses < Self.pausesMax,
-            (1...Self.awaitedPagesMax).contains(pages.fileCache.pagesLeft)
+        if misses > Self.singlePagesMax, pauseMillisecondsLeft > 0,
+            (1...pauseMillisecondsLeft).contains(pages.fileCache.millisecondsLeft)
         {
-            pauses += 1
-            return environment.after(milliseconds: Self.pauseMilliseconds) { [self] in
+            pauseMillisecondsLeft -= Self.pauseMilliseconds
+            return environment.after(milliseconds: UInt64(Self.pauseMilliseconds)) { [self] in
                 fetch(page, ahead: ahead, of: pages, on: environment, then: resume)
             }
         }

@@ -25,7 +25,7 @@ extension LongReads {
             read.cold?.advanced()
             return .some(value)
         case .uncached(let page):
-            let cold = read.cold ?? ColdRead()
+            let cold = read.cold ?? ColdRead(awaitsPreload: true)
             read.cold = cold
             cold.fetch(
                 page, ahead: try operation.rewind(), of: context.pages, on: context.environment

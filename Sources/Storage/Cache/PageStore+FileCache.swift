@@ -16,7 +16,7 @@ package final class FileCache: Sendable {
     }
 
     private let atomicState = Atomic<Int>(State.whole.rawValue)
-    private let atomicPagesLeft = Atomic<Int>(0)
+    private let atomicMillisecondsLeft = Atomic<Int>(0)
     private let atomicMisses = Atomic<Int>(0)
     private let atomicWriterMisses = Atomic<Int>(0)
 
@@ -25,10 +25,10 @@ package final class FileCache: Sendable {
         set { atomicState.store(newValue.rawValue, ordering: .relaxed) }
     }
 
-    /// The pages that a running preload has yet to read; otherwise 0.
-    package var pagesLeft: Int {
-        get { atomicPagesLeft.load(ordering: .relaxed) }
-        set { atomicPagesLeft.store(newValue, ordering: .relaxed) }
+    /// The time that a running preload still needs at its speed so far; otherwise 0.
+    package var millisecondsLeft: Int {
+        get { atomicMillisecondsLeft.load(ordering: .relaxed) }
+        set { atomicMillisecondsLeft.store(newValue, ordering: .relaxed) }
     }
 
     /// How often a page was found uncached.
