@@ -444,7 +444,7 @@ struct BackgroundWork {
         stepLimit = stepLimitMax
         defragmentation.nextStep = executor.now
         reclamation.nextStep = executor.now
-        rewriting.noteCompaction(now: executor.now)
+        rewriting.noteCompaction(on: executor)
         output.report(.compacted(revision: executor.compacted))
     }
 

@@ -48,7 +48,14 @@ struct ValueRewriting {
     }
 
     /// Notices a wall clock that has been set since the start, as on a host without a battery for its clock.
-    mutating func noteCompaction(now: Tick) { timer.readClock(now: now) }
+    ///
+    /// The deadline can only become earlier, so a clock that is set back postpones nothing.
+    mutating func noteCompaction(on executor: Executor) {
+        guard let last = executor.converter.cleanup.second else { return }
+        var current = timer
+        current.readClock(now: executor.now)
+        if current.due(after: last) < timer.due(after: last) { timer = current }
+    }
 
     /// Drops an operator's request; the next leader continues a cleanup that has begun, at the scheduled pace.
     mutating func stopLeading() { request = .none }

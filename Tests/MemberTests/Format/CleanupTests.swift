@@ -185,6 +185,17 @@ private final class CleanupRig {
         #expect(member.finished == [false])
     }
 
+    @Test("a clock that is set back does not postpone it")
+    func clockSetBack() throws {
+        let member = try CleanupRig()
+        member.wait(hours: 12)
+        member.stepClock(hours: -23)
+        member.updateAndCompact()
+        member.wait(hours: 12)
+        member.wait(steps: 10)
+        #expect(member.finished == [false])
+    }
+
     @Test("a stored time postpones it by one interval at most, and an outvoted clock is corrected")
     func wrongClocks() {
         func secondsLeft(after last: Int64, peers: [Int64] = []) -> UInt64 {
