@@ -211,10 +211,10 @@ extension LogStore {
             }
         } else {
             try scan.checkNothingFollows(stop)
-            try repairTail(scan, stop: stop, lastFrame: lastFrame, &found)
+            segment.isCorrupt = try !repairTail(scan, stop: stop, lastFrame: lastFrame, &found)
             if lastFrame == nil { try rewriteHead(&segment, salt: header.salt, found) }
         }
-        segment.isCorrupt = !scan.unreadable.isEmpty
+        if !scan.unreadable.isEmpty { segment.isCorrupt = true }
         found.segments.append(segment)
     }
 
@@ -240,9 +240,11 @@ extension LogStore {
     /// - A torn frame's first sector is zeroed, so that the tear is reported only once.
     /// - Unreadable blocks after the tail are zeroed, which makes most disks remap them. Otherwise a read of earlier
     ///   entries would hit these blocks when it reads ahead.
+    ///
+    /// - Returns: whether the last frame could be read again; if not, the file must not be recycled.
     private static func repairTail(
         _ scan: SegmentScan, stop: Int, lastFrame: Int?, _ found: inout RecoveredState
-    ) throws(StorageError) {
+    ) throws(StorageError) -> Bool {
         var scan = scan
         found.tornTail = try scan.tornTail(at: stop)
         let from = lastFrame == LogLimits.sectorBytes ? 0 : lastFrame ?? 0
@@ -250,7 +252,7 @@ extension LogStore {
         let tornTail = found.tornTail
         let unreadable = scan.unreadable
         let file = scan.file
-        try onDisk { () throws(DiskError) in
+        return try onDisk { () throws(DiskError) -> Bool in
             do throws(DiskError) {
                 if let tornTail {
                     let zeroes = [UInt8](repeating: 0, count: LogLimits.sectorBytes)
@@ -265,17 +267,18 @@ extension LogStore {
                 // Only a full copy-on-write file system gets here. Zeroing can be skipped: the next frame overwrites
                 // the torn sector.
             }
-            try rewriteBlocks(of: file, with: tail, at: from)
+            return try rewriteBlocks(of: file, with: tail, at: from)
         }
     }
 
-    /// Durably rewrites `bytes`, together with the rest of their blocks.
+    /// Durably rewrites `bytes`, together with the rest of their blocks; returns whether those were readable.
     ///
     /// The cached blocks are evicted first, or the file system could take them for written although a failed sync has
     /// left them only reserved. A partial block would then have to be read from the disk, which may fail.
     static func rewriteBlocks(
         of file: any DiskFile, with bytes: [UInt8], at offset: Int
-    ) throws(DiskError) {
+    ) throws(DiskError) -> Bool {
+        var wasReadable = true
         let block = LogLimits.blockBytes
         let before = offset % block
         var blocks = [UInt8](
@@ -290,11 +293,18 @@ extension LogStore {
             try file.read(into: &earlier, at: UInt64(offset - before))
             let rest = min(blocks.count - before, Int(try file.size()) - offset)
             blocks = earlier + [UInt8](repeating: 0, count: rest)
+            wasReadable = false
         }
         blocks = blocks.prefix(before) + bytes + blocks.dropFirst(before + bytes.count)
         // Replay needs the earlier blocks, but the kernel evicts only folios that lie wholly within the range.
         file.dropCache(from: UInt64(offset - offset % LogLimits.folioBytesMax))
         try file.rewriteAndSync(blocks, at: UInt64(offset - before))
+        if !wasReadable {
+            // This throws unless the write has repaired the blocks.
+            file.dropCache()
+            try file.read(into: &blocks, at: UInt64(offset - before))
+        }
+        return wasReadable
     }
 
     /// Keeps the consecutive unused segments without a read error as spares, and deletes the rest.

@@ -15,7 +15,7 @@ struct WALRewriteTests {
         let file = try disk.open("segment", create: false)
         let frame = [UInt8](repeating: 2, count: 4096)
         disk.spoil("segment", 4096..<8192)
-        try LogStore.rewriteBlocks(of: file, with: frame, at: 1024)
+        #expect(try !LogStore.rewriteBlocks(of: file, with: frame, at: 1024))
         let parts = [Array(repeating: 1, count: 1024), frame, Array(repeating: 0, count: 3072)]
         #expect(disk.copy(.nothing).contents("segment") == Array(parts.joined()))
         // Earlier frames in its first block are never replaced by zeros.
