@@ -228,3 +228,17 @@ def test_a_command_backs_off_when_the_bucket_asks_and_shows_its_progress(bucket:
     assert 2.6 <= arrivals[3] - arrivals[0] < 60
     assert messages.count("limits the request rate") == 1
     assert re.search(r"(?m)^replaying the log: \d+ % \(file \d+ of \d+\)$", messages) and "\x1b" not in messages
+
+
+def test_a_command_says_why_it_retries(bucket: SecureBucket) -> None:
+    failing = {bucket.log_files[-2]}
+
+    def fail_once(request: Connection) -> bool:
+        if request.path not in failing:
+            return False
+        failing.clear()
+        request.answer(500, "<Error><Code>InternalError</Code></Error>")
+        return True
+
+    bucket.intercept = fail_once
+    assert "retrying after an error: the server returned status 500" in verify().stderr

@@ -2,17 +2,19 @@
 // Belongs here: choosing directory or bucket, and the archive's folder. Never here: reading it (Backup/Restore).
 
 package import Backup
+internal import Calls
 internal import Etcd
 internal import Machine
 internal import Member
 package import Offline
 internal import Settings
 internal import Synchronization
+internal import Transport
 
 package enum ArchiveLocation {
     /// The archive's folder, relative to the backup directory or the bucket prefix.
     package static let folder = "archive/"
-    private static let hasReportedThrottling = Atomic<Bool>(false)
+    private static let hasReportedRetry = Atomic<Bool>(false)
 
     /// Lists the archive at `text`, which names a backup directory, a bucket or the archive folder itself.
     @Sendable
@@ -66,12 +68,22 @@ package enum ArchiveLocation {
             try BucketAccess(ProcessArguments.environment, for: text, read: readText)
         }
         var bucket = S3Bucket(location, access)
-        bucket.onThrottling = {
-            guard !hasReportedThrottling.exchange(true, ordering: .relaxed) else { return }
-            Console.warn("martlet: the bucket limits the request rate; continuing more slowly")
-        }
+        bucket.onRetry = { warnOnce(about: $0) }
         for warning in bucket.warnings { Console.warn(warning) }
         return { S3Archive(bucket, root: $0) }
+    }
+
+    /// Explains the first pause, which would otherwise look like a hang.
+    private static func warnOnce(about error: S3Error) {
+        guard !hasReportedRetry.exchange(true, ordering: .relaxed) else { return }
+        guard !error.isThrottling else {
+            return Console.warn(
+                "martlet: the bucket limits the request rate; continuing more slowly")
+        }
+        Console.warn("martlet: retrying after an error: \(error)")
+        if case .connection(let cause) = error, cause.fault == .untrustedCertificate {
+            Console.warn("martlet: if the bucket has a private CA, name its file in AWS_CA_BUNDLE")
+        }
     }
 
     /// The text of a small file; nil if it cannot be read.

@@ -28,8 +28,8 @@ struct S3Bucket: Sendable {
     var encryptionHeaders: [(String, String)] = []
     /// Disables retries and shortens timeouts, for callers that retry themselves.
     var failsFast = false
-    /// Called before a request backs off because the bucket has asked for fewer requests.
-    var onThrottling: @Sendable () -> Void = {}
+    /// Called before a request backs off after this error.
+    var onRetry: @Sendable (S3Error) -> Void = { _ in }
 
     /// The size of one part of a multipart upload, which is held in memory while it is sent.
     var partBytes = 16 << 20
@@ -164,7 +164,7 @@ struct S3Bucket: Sendable {
             } catch {
                 if error.isThrottling, method == "GET" { limit = Self.throttledRetriesMax }
                 guard error.isRetryable, !failsFast, retries < limit else { throw error }
-                if error.isThrottling { onThrottling() }
+                onRetry(error)
                 let mean = min(Self.backoffNanosecondsMin << retries, Self.backoffNanosecondsMax)
                 // Jitter keeps requests that failed together from returning together.
                 let pause = mean / 100 * UInt64.random(in: 75...125)
