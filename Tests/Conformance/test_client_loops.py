@@ -36,7 +36,7 @@ def test_values_that_another_thread_compresses_are_stored_intact() -> None:
             member.loops = 3
             member.start(wait=False)
         cluster.wait_agreed(cluster.members)
-        wait_until(lambda: "storage format 2" in cluster.leader().log(), "compression")
+        wait_until(lambda: "storage format 2" in cluster.members[0].log(), "compression")
         clients = [cluster.client(member) for member in cluster.members]
         puts = [op_put(key, value) for key, value in values.items()]
         with ThreadPoolExecutor(12) as pool:
