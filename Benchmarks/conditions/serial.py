@@ -2,7 +2,7 @@
 
 Three members without TLS have the seven event loops of a host with eight cores. 1,000 clients write through all of
 them, so that batches are as large as on a saturated leader. The serial thread is the leader's busiest one. Its time
-for one write gives the ceiling, which is an estimate. etcd's goroutines move between threads, so it has only totals.
+for one write gives the ceiling, which is an estimate. etcd has no such thread, and is skipped.
 One client alone then creates values on the leader, which shows what an isolated request pays.
 """
 
@@ -56,7 +56,7 @@ def generate(tool: str, arguments: str) -> None:
         raise Failure(f"{tool} failed: {done.stdout[-500:]} {done.stderr[-500:]}")
 
 
-def load(members: dict[int, Process], is_etcd: bool, scale: float) -> dict[str, float]:
+def load(members: dict[int, Process], scale: float) -> dict[str, float]:
     leader = wait_until(find_leader, "a leader", alive=members.values(), ignoring=(OSError, KeyError))
     puts, objects = (max(2000, round(count * scale)) for count in (50_000, 15_000))
     everyone = f"--endpoints {','.join(map(url, MEMBERS))} --clients 1000"
@@ -70,9 +70,8 @@ def load(members: dict[int, Process], is_etcd: bool, scale: float) -> dict[str, 
         threads, total = thread_seconds(members[leader]), sum(map(Process.cpu, members.values()))
         generate(tool, arguments)
         figures[f"{write}_total"] = (sum(map(Process.cpu, members.values())) - total) / count * 1e6
-        if not is_etcd:
-            serial = max(seconds - threads.get(file, 0) for file, seconds in thread_seconds(members[leader]).items())
-            figures |= {f"{write}_serial": serial / count * 1e6, f"{write}_ceiling": count / serial}
+        serial = max(seconds - threads.get(file, 0) for file, seconds in thread_seconds(members[leader]).items())
+        figures |= {f"{write}_serial": serial / count * 1e6, f"{write}_ceiling": count / serial}
     generate("shapes", f"-endpoints {url(leader)} {shape} delete")
     began = time.monotonic()
     generate("shapes", f"-endpoints {url(leader)} -clients 1 {shape} -keys {ISOLATED} load")
@@ -86,7 +85,7 @@ def measure(servers: dict[str, Path], repeats: int, scale: float, work: Path) ->
     cluster = initial_cluster((f"m{n}", url(n, 2380)) for n in MEMBERS)
     # A variable, which servers without this setting ignore.
     variables = clean_environment() | {"ETCD_MARTLET_CLIENT_LOOPS": "7"}
-    for name, binary in list(servers.items()) * repeats:
+    for name, binary in [server for server in servers.items() if server[0] != PEER] * repeats:
         with tempfile.TemporaryDirectory(dir=work) as data, ExitStack() as running:
             members = {}
             for n in MEMBERS:
@@ -94,4 +93,4 @@ def measure(servers: dict[str, Path], repeats: int, scale: float, work: Path) ->
                 members[n] = Process([binary, *own, "--election-timeout=3000"], work / f"{name}-{n}.log",
                                      environment=variables).start()
                 running.callback(members[n].kill)
-            yield name, load(members, name == PEER, scale)
+            yield name, load(members, scale)
