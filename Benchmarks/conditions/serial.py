@@ -4,6 +4,7 @@ Three members without TLS have the seven event loops of a host with eight cores.
 them, so that batches are as large as on a saturated leader. The serial thread is the leader's busiest one. Its time
 for one write gives the ceiling, which is an estimate. etcd has no such thread, and is skipped.
 One client alone then creates values on the leader, which shows what an isolated request pays.
+0.10.0 and earlier cannot be given more event loops, so on a small host they run with fewer.
 """
 
 import http.client
