@@ -13,7 +13,6 @@ starts it from a copy of that disk, with an empty page cache. The WAL is on the 
 """
 
 import base64
-import http.client
 import json
 import os
 import random
@@ -24,10 +23,11 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
+from conditions import gateway
 from disks.volume import Reads, Volume
 from kubebench import PEER, TOOLS
 from launch import cgroups
@@ -79,12 +79,7 @@ class Member:
             process.kill()
 
     def call(self, path: str, **body: object) -> dict[str, Any]:
-        with closing(http.client.HTTPConnection(HOST, self.port, timeout=120)) as connection:
-            connection.request("POST", f"/v3/{path}", json.dumps(body))
-            response = connection.getresponse()
-            if response.status != 200:
-                raise Failure(f"{path}: {response.read()!r}")
-            return dict(json.load(response))
+        return gateway.call(self.port, path, body)
 
     def get(self, number: int, serializable: bool = False) -> bool:
         found = self.call("kv/range", key=base64.b64encode(key_of(number).encode()).decode(), serializable=serializable)

@@ -14,16 +14,16 @@ never take one, so it gets a --snapshot-count that amounts to about 32 MiB.
 
 import base64
 import http.client
-import json
 import random
 import struct
 import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from conditions import gateway
 from disks.volume import Volume
 from launch.flags import member_flags
 from launch.ports import HOST, free_port
@@ -68,13 +68,7 @@ class Member:
         self.log_bytes = 0
 
     def call(self, path: str, **body: object) -> dict[str, Any]:
-        with closing(http.client.HTTPConnection(HOST, self.port, timeout=120)) as connection:
-            connection.request("POST", f"/v3/{path}", json.dumps(body))
-            response = connection.getresponse()
-            if response.status != 200:
-                raise Failure(f"{path}: {response.read().decode()}")
-            result: dict[str, Any] = json.load(response)
-            return result
+        return gateway.call(self.port, path, body)
 
     @contextmanager
     def serving(self, volume: Volume) -> Iterator[Process]:
