@@ -93,6 +93,8 @@ PARTS = [
     # The benchmarks run just long enough to show that they work.
     shared("sim-figures", "", ("sim-build",)),
     shared("bench", "BENCH='-p node -r 1 -s 0.02'", WITH_GO),
+    Part("bench-conditions", "make bench BENCH='-p serial,bucket,cold-cache,log-start,cleanup -r 1 -s 0.1'", WITH_GO,
+         (root, device("/dev/fuse"))),
     shared("bench-cluster", "BENCH='-r 1 -s 0.02 -k 0 -w put-seq'", WITH_GO),
     shared("bench-kubernetes", "KUBE_BENCH='-w A,B -s 0.05'", WITH_GO, root),
     shared("bench-archive", "BENCH='--parts undo --keys 2000'", WITH_GO),
