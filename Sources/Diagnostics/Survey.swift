@@ -128,12 +128,14 @@ package struct Survey {
         return "\(name) (\(members.contains { $0.name == name } ? "replaced" : "removed"))"
     }
 
-    /// Inserts the member's name after each member ID in `text`.
+    /// Inserts the member's name after each member ID in `text`, except between quotes, where the commands are.
     func addingMemberNames(_ text: String) -> String {
-        members.filter { !$0.row.name.isEmpty }.reduce(text) { text, member in
-            text.replacing(
-                " \(member.row.id.idText)", with: " \(member.row.id.idText) (\(member.name))")
-        }
+        text.split(separator: "\"", omittingEmptySubsequences: false).enumerated().map {
+            index, part in
+            members.filter { index % 2 == 0 && !$0.row.name.isEmpty }.reduce(String(part)) {
+                $0.replacing(" \($1.row.id.idText)", with: " \($1.row.id.idText) (\($1.name))")
+            }
+        }.joined(separator: "\"")
     }
 
     /// The leader of the highest term for which any member reports one.

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from advice import check_all
 from cluster import Cluster, wait_until
 from migration import martlet
 
@@ -26,7 +27,10 @@ def status(*flags: str) -> dict:
     """The JSON document, with the exit status under `exit`."""
     done = martlet("status", "--format=json", *flags, status=None)
     assert done.stdout, done.stderr
-    return json.loads(done.stdout) | {"exit": done.returncode}
+    document = json.loads(done.stdout)
+    for each in document.get("findings", []):
+        check_all(each["fix"])
+    return document | {"exit": done.returncode}
 
 
 def finding(kind: str, *flags: str, saying: str = "") -> tuple[str, dict]:

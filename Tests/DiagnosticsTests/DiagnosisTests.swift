@@ -29,6 +29,12 @@ import Testing
         #expect(diagnosis.verdict == "degraded, tolerates no failure")
     }
 
+    @Test func namesAreNotInsertedIntoCommands() {
+        let text = Survey(reports: reports { _ in }).addingMemberNames(
+            "Stop 2, and run \"remove 2\".")
+        #expect(text == "Stop 2 (n2), and run \"remove 2\".")
+    }
+
     @Test func aVoterThatAwaitsASnapshotCannotCommit() {
         let all = reports { $0.set(.receivingSnapshot, if: $0.id == 3) }
         let copying = Diagnosis(Survey(reports: all), ignoring: [.noBackups])
