@@ -7,6 +7,8 @@ package struct PublishMemberRequest: FieldMessage, Hashable {
     package var id: UInt64 = 0
     package var name = ""
     package var clientURLs: [String] = []
+    /// Not empty if a sole member corrects its peer URLs.
+    package var peerURLs: [String] = []
 
     package static var empty: Self { Self() }
 
@@ -15,6 +17,7 @@ package struct PublishMemberRequest: FieldMessage, Hashable {
         try fields.field(1, &id)
         try fields.field(2, &name)
         try fields.field(3, &clientURLs)
+        try fields.field(4, &peerURLs)
     }
 }
 
@@ -26,6 +29,8 @@ package struct MemberReplaceRequest: FieldMessage, Hashable {
     package var oldID: UInt64 = 0
     package var name = ""
     package var peerURLs: [String] = []
+    /// The pin of the requester's key, which the receiving member takes from the connection.
+    package var pin = ""
 
     package static var empty: Self { Self() }
 
@@ -34,5 +39,6 @@ package struct MemberReplaceRequest: FieldMessage, Hashable {
         try fields.field(1, &oldID)
         try fields.field(2, &name)
         try fields.field(3, &peerURLs)
+        try fields.field(4, &pin)
     }
 }

@@ -19,7 +19,8 @@ final class MemberTracker: ReplicaPart {
         self.integrity = integrity
         self.saver = saver
         published = PublishedMembers(
-            of: context.settings.identity.member, publishing: context.settings.member)
+            of: context.settings.identity.member, publishing: context.settings.member,
+            correctsPeerURLs: context.settings.correctsPeerURLs)
     }
 
     /// Reloads the member table, which may have changed.

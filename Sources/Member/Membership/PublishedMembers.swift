@@ -32,6 +32,10 @@ struct PublishedMembers {
     var supporters: [MemberID] = []
     /// Whether the table has an outdated name or outdated URLs for this member.
     private var isOwnRowStale = false
+    /// Whether this member has been the only one since its start, and has not been listed at its own peer URLs yet.
+    ///
+    /// It never becomes true again, so an operator can still announce a move with `member update`.
+    private(set) var correctsPeerURLs: Bool
     /// Whether a request to write this member's name and URLs to the table ("publishing" its row) is in flight.
     private var isPublishing = false
     /// Whether `update` has already reported this member's removal.
@@ -43,8 +47,18 @@ struct PublishedMembers {
     /// The index that a learner must reach to be promoted, and when it was sampled.
     private var promotionMark: (index: LogIndex, taken: Tick) = (.zero, Tick(milliseconds: 0))
 
-    init(of id: MemberID, publishing own: MemberRow) {
-        (self.id, self.own) = (id, own)
+    init(of id: MemberID, publishing own: MemberRow, correctsPeerURLs: Bool = false) {
+        (self.id, self.own, self.correctsPeerURLs) = (id, own, correctsPeerURLs)
+    }
+
+    /// A URL that other hosts cannot use never replaces one that they can, which `member update` may have set.
+    private static func improves(_ configured: [String], on listed: [String]) -> Bool {
+        func isLocal(_ text: String) -> Bool {
+            EndpointURL(valid: text).map { $0.isLoopback || ["0.0.0.0", "::"].contains($0.host) }
+                ?? true
+        }
+        return !listed.contains(where: configured.contains)
+            && (!configured.allSatisfy(isLocal) || listed.allSatisfy(isLocal))
     }
 
     // MARK: the member table
@@ -60,7 +74,11 @@ struct PublishedMembers {
     ) -> Bool {
         (self.rows, self.declared) = (rows, declared)
         isKnown = true
-        isOwnRowStale = rows.contains { $0.member == id && !$0.isPublished(as: own) }
+        if rows.map(\.member) != [id] || !Self.improves(own.peerURLs, on: rows[0].peerURLs) {
+            correctsPeerURLs = false
+        }
+        isOwnRowStale =
+            correctsPeerURLs || rows.contains { $0.member == id && !$0.isPublished(as: own) }
         guard !isRemoved, removed.contains(id) else { return false }
         isRemoved = true
         return true

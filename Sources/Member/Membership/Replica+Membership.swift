@@ -76,6 +76,7 @@ extension Replica {
         let request = PublishMemberRequest.with {
             ($0.id, $0.name) = (settings.identity.member.rawValue, settings.member.name)
             $0.clientURLs = settings.member.clientURLs
+            if members.published.correctsPeerURLs { $0.peerURLs = settings.member.peerURLs }
         }
         queueOwn(.publishMember(request), byteCount: 256)
     }

@@ -28,6 +28,8 @@ package struct ReplicaSettings: Sendable {
     var makeDetector: (@Sendable (Raft.Configuration) -> any FailureDetector)?
     /// Reads the clocks that timestamp revisions and cleanups, but decide nothing in Raft; nil timestamps no revision.
     package var readClocks: (@Sendable () -> ClockReading)?
+    /// Whether this member stores its configured peer URLs at startup, if it is the only member.
+    package var correctsPeerURLs = false
     package var autoCompaction: AutoCompaction
     package var compactionBatchLimit: Int
     package var compactionSleepMilliseconds: UInt64

@@ -83,7 +83,9 @@ extension Executor {
         var row = known
         row.name = request.name
         row.clientURLs = request.clientURLs
-        guard !known.isPublished(as: row) else { return [] }
+        // With other members, an unlisted URL may be that of a clone, so only an operator can change it.
+        if members.count == 1, !request.peerURLs.isEmpty { row.peerURLs = request.peerURLs }
+        guard row != known else { return [] }
         try write(row)
         return []
     }

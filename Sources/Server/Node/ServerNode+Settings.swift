@@ -23,6 +23,7 @@ extension ServerNode {
         settings.initialMembers = stored.initialMembers
         settings.promotesLearners = configuration.autoPromote
         settings.hasAutomaticMembership = configuration.allowsAutomaticJoin
+        settings.correctsPeerURLs = !configuration.advertisesDefaultPeerURL
         settings.voting = configuration.voting
         settings.voterReplacementMilliseconds = configuration.voterReplacementMilliseconds
         settings.failureDomain = configuration.failureDomain
