@@ -9,6 +9,8 @@ internal import Member
 extension Survey {
     var availabilityFindings: [Finding] {
         guard !members.isEmpty else { return [allUnreachable] }
+        // Every link and client URL fails then, and advice about those would only mislead.
+        if let renumbered { return [renumbered] }
         var findings = [lostQuorum, differentClusters].compactMap { $0 }
         findings += members.filter { $0.report == nil && !isConnected($0) && moved($0) == nil }.map(
             down)
