@@ -20,6 +20,9 @@ import Testing
     @Test("fuzz: no file of an archive breaks its reader")
     func archives() throws { try run("FuzzArchive", corrupt: 1000, fuzzArchive) }
 
+    @Test("fuzz: no bytes from a host without a certificate break a member")
+    func joins() throws { try run("FuzzJoin", corrupt: 3000, fuzzJoin) }
+
     // Few, for each input is the life of a whole member.
     @Test("fuzz: whatever users try, they may do what they were granted, and no more")
     func permissions() throws { try run("FuzzAccess", corrupt: 20, fuzzAccess) }

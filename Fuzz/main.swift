@@ -6,7 +6,7 @@ import Glibc
 let fuzzers: [String: @Sendable ([UInt8]) -> Void] = [
     "FuzzTransport": fuzzTransport, "FuzzWire": fuzzWire, "FuzzJSON": fuzzJSON,
     "FuzzBolt": fuzzBolt, "FuzzAccess": fuzzAccess, "FuzzSQL": fuzzSQL,
-    "FuzzSQLWorker": fuzzSQLWorker, "FuzzArchive": fuzzArchive,
+    "FuzzSQLWorker": fuzzSQLWorker, "FuzzArchive": fuzzArchive, "FuzzJoin": fuzzJoin,
 ]
 let name = getenv("FUZZER").map { String(cString: $0) } ?? ""
 guard let fuzzer = fuzzers[name] else {

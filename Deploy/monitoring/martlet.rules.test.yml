@@ -119,6 +119,18 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{alertname="MartletCertificateExpiring", certificate="peer"}', value: 1}
+  - name: two members see the same client with a certificate near its end
+    interval: 1m
+    input_series:
+      - series: 'martlet_client_certificate_expiry_timestamp_seconds{job="etcd", instance="n1", name="shop"}'
+        values: 864000x30
+      - series: 'martlet_client_certificate_expiry_timestamp_seconds{job="etcd", instance="n2", name="shop"}'
+        values: 864000x30
+    promql_expr_test:
+      - expr: count by (alertname, name) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="MartletClientCertificateExpiring", name="shop"}', value: 1}
   - name: one restart check keeps failing, one fails once, and one cannot verify a change
     interval: 1m
     input_series:

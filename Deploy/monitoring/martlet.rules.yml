@@ -107,6 +107,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: the {{ $labels.certificate }} certificate of {{ $labels.instance }} expires soon"
           advice: New connections fail once it has expired. See Security.md, "Renew certificates".
+      - alert: MartletClientCertificateExpiring
+        expr: min by (job, name) (martlet_client_certificate_expiry_timestamp_seconds)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: the certificate of the client {{ $labels.name }} has expired or expires soon"
+          advice: Renew it, and make the client reconnect. "martlet status" prints the command.
       - alert: MartletRestartBlocked
         expr: martlet_restart_problems{cause!="unverified"} > 0
         for: 5m

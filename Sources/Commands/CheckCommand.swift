@@ -56,19 +56,7 @@ enum CheckCommand {
         warnings += loaded.configuration.unsupportedSettings.map {
             "\($0.setting) is refused at a first start: \($0.reason)"
         }
-        let now = WallClock.secondsSince1970
-        for certificate in loaded.configuration.certificateReports() {
-            errors += [certificate.hostMismatchText].compactMap { $0 }
-            if ["server", "peer"].contains(certificate.use),
-                readableCertificates(in: certificate.file).first?.isForServers == false
-            {
-                errors.append(
-                    "the \(certificate.use) certificate \(certificate.file) lacks the usage serverAuth"
-                )
-            }
-            guard let text = certificate.expiryText(now: now) else { continue }
-            if certificate.isValid(at: now) { warnings.append(text) } else { errors.append(text) }
-        }
+        addCertificateProblems(of: loaded.configuration, errors: &errors, warnings: &warnings)
         if loaded.configuration.forceNewCluster {
             warnings.append("--force-new-cluster can split the cluster: remove it after a recovery")
         }
@@ -94,6 +82,31 @@ enum CheckCommand {
         format.printLine(
             RowText.line(
                 "the configuration of \(loaded.configuration.name) from \(member.source) is valid"))
+    }
+
+    private static func addCertificateProblems(
+        of configuration: Configuration, errors: inout [String], warnings: inout [String]
+    ) {
+        let now = WallClock.secondsSince1970
+        for certificate in configuration.certificateReports() {
+            errors += [certificate.hostMismatchText].compactMap { $0 }
+            if ["server", "peer"].contains(certificate.use),
+                readableCertificates(in: certificate.file).first?.isForServers == false
+            {
+                errors.append(
+                    "the \(certificate.use) certificate \(certificate.file) lacks the usage serverAuth"
+                )
+            }
+            guard let text = certificate.expiryText(now: now) else { continue }
+            // A member with a managed CA renews its certificate when it starts.
+            let isRenewed =
+                !configuration.caDirectory.isEmpty && now >= certificate.notBefore
+            if certificate.isValid(at: now) || isRenewed {
+                warnings.append(text)
+            } else {
+                errors.append(text)
+            }
+        }
     }
 
     /// Checks the files that the member writes, with the permissions of its service if it has one.
@@ -167,7 +180,8 @@ enum CheckCommand {
         var warnings: [String] = []
         let folder = peer.trustedCAFile.dropLast(
             peer.trustedCAFile.reversed().prefix { $0 != "/" }.count)
-        for key in ["\(folder)ca.key", "\(folder)ca/ca.key"] where InputFile.isFile(key) {
+        for key in ["\(folder)ca.key", "\(folder)ca/ca.key"]
+        where InputFile.isFile(key) && configuration.caDirectory.isEmpty {
             warnings.append(
                 "\(key) is on this host: whoever reads the CA's key can impersonate any member or user"
             )

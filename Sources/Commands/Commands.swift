@@ -10,7 +10,9 @@ extension Command {
     // The compiler that cross-builds for arm64 cannot type-check a long chain of concatenations.
     private static let groups: [[Command]] = [
         [StatusCommand.command, TopCommand.command, ShellCommand.command, CheckCommand.command],
-        [InitCommand.command], MembersCommand.all, CertCommand.all, QuotaCommands.all,
+        [CreateCommand.command, JoinCommand.command], TokenCommands.all, CACommands.all,
+        [EnvCommand.command, InitCommand.command], MembersCommand.all, CertCommand.all,
+        QuotaCommands.all,
         [SnapshotSaveCommand.command, SnapshotStatusCommand.command, RestoreCommand.command],
         BackupCommands.all, ClusterArchiveCommands.all,
         [HistoryCommand.command, DiffCommand.command, UndoCommand.command],

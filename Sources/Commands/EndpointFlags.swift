@@ -94,6 +94,21 @@ struct EndpointFlags {
             : parse(MemberSeeds.words(of: endpoints))
     }
 
+    /// Uses the address and the certificates of a member on this machine, whatever the environment says.
+    init(local member: LocalMember) { applyDefaults(member) }
+
+    init(_ tls: ClientTLS, endpoints: String) throws(CommandError) {
+        self.tls = tls
+        urls = try parse(MemberSeeds.words(of: endpoints))
+    }
+
+    /// A copy of these settings that falls back on the local member's peers.
+    var addingGuessedURLs: EndpointFlags {
+        var all = self
+        (all.urls, all.guessedURLs) = (urls + guessedURLs, [])
+        return all
+    }
+
     /// This command's client certificate and the CA that expires last, as far as they are used and readable.
     var certificates: [CertificateReport] {
         guard urls.contains(where: \.scheme.isSecure) else { return [] }
@@ -137,10 +152,23 @@ struct EndpointFlags {
         }
         urls = [plain ?? advertised].compactMap { $0 }
         if tls.trustedCAFile.isEmpty { tls.trustedCAFile = member.path(settings.trustedCAFile) }
+        let folder =
+            settings.caDirectory.isEmpty ? nil : CAFolder(member.path(settings.caDirectory))
         if tls.certificateFile.isEmpty, settings.requiresClientCertificate {
             (tls.certificateFile, tls.keyFile) = (
                 member.path(settings.certFile), member.path(settings.keyFile)
             )
+            // The administrator's certificate exists once the member has the CA's key.
+            if let folder, InputFile.isFile(folder.certificateFile(of: .admin)) {
+                (tls.certificateFile, tls.keyFile) = (
+                    folder.certificateFile(of: .admin), folder.keyFile(of: .admin)
+                )
+            }
+        }
+        // A list that has this member is newer than the flags, unless all members have moved.
+        if let known = folder?.members.map(\.client), let advertised, known.contains(advertised) {
+            guessedURLs = known.filter { $0 != advertised }
+            return
         }
         guard let advertised, !advertised.scheme.isUnix,
             let own = settings.initialAdvertisePeerURLs.first

@@ -33,6 +33,10 @@ package struct Finding {
         case certificateAddress = "certificate-address"
         case certificateExpiry = "certificate-expiry"
         case certificateFile = "certificate-file"
+        case clientCertificate = "client-certificate"
+        case caExposed = "ca-exposed"
+        case caRotation = "ca-rotation"
+        case caMember = "ca-member"
         case quota
         case prefixQuota = "prefix-quota"
         case noCompaction = "no-compaction"
@@ -101,6 +105,7 @@ package struct Diagnosis {
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
         all += survey.archiveFindings + survey.memberFindings + survey.standbyFindings
         all += survey.quotaRuleFindings + survey.healthFindings + survey.voteFindings
+        all += survey.caFindings
         // Report logged errors only if every other finding is just a risk; a more severe finding may explain them.
         if all.allSatisfy({ $0.impact == .risk }) { all += survey.loggedErrors }
         all += survey.restartFindings

@@ -1,7 +1,7 @@
 // MemberReport.swift: the health report that a member sends to its peers and to `martlet status`.
 // Belongs here: fields and their numbers. Never here: judging them (Diagnosis.swift).
 // Invariant: no key, value, user or client address is in a report, because the status page needs no login. The
-// exception is a prefix that a quota rule limits.
+// exceptions are a prefix that a quota rule limits, and the name in a client's certificate that is about to expire.
 
 package import Calls
 package import Etcd
@@ -112,6 +112,9 @@ package struct MemberReport: FieldMessage {
     private var stateName = ""
     package var leaderPriority: Int32 = 0
     package var failureDomain = ""
+    /// Nil unless the member manages a CA.
+    package var ca: CAReport?
+    package var expiringClients: [ExpiringClient] = []
 
     /// Nil if the member's release does not report it.
     package var state: ServiceState? {
@@ -206,6 +209,8 @@ package struct MemberReport: FieldMessage {
         try fields.field(51, &stateName)
         try fields.field(52, &leaderPriority)
         try fields.field(53, &failureDomain)
+        try fields.field(54, &ca)
+        try fields.field(55, &expiringClients)
     }
 }
 

@@ -7,10 +7,50 @@ internal import Formatting
 extension Survey {
     var certificateFindings: [Finding] {
         reporting.compactMap(address) + reporting.compactMap(file)
-            + [expiry, ownExpiry].compactMap { $0 }
+            + [expiry, ownExpiry, expiringClients].compactMap { $0 }
     }
 
-    private static let renewal =
+    private var isManaged: Bool { reporting.contains { $0.report.ca != nil } }
+
+    private var renewal: String {
+        guard isManaged else { return Self.manualRenewal }
+        return
+            "Members renew their own certificates, unless another finding says why they cannot. For an "
+            + "application, run \"martlet ca renew DIR\" with its folder."
+    }
+
+    private var expiringClients: Finding? {
+        let all = reporting.flatMap { name, report in
+            report.expiringClients.map { (member: name, now: report.time / 1000, client: $0) }
+        }
+        var names = Set<String>()
+        let due = (all.filter(\.client.isRefused) + all).filter {
+            names.insert($0.client.name).inserted
+        }
+        guard !due.isEmpty else { return nil }
+        let evidence = due.map { member, now, client in
+            let name = client.name.isEmpty ? "A client without a name" : "The client \(client.name)"
+            let date = Units.time(seconds: client.notAfter)
+            return client.isRefused
+                ? "\(name) is refused by \(member): its certificate expired on \(date)."
+                : "\(name) connects to \(member) with a certificate that "
+                    + "\(client.notAfter > now ? "expires" : "expired") on \(date)."
+        }
+        let remedy =
+            isManaged
+            ? "Run \"martlet ca renew DIR\" with the client's folder, from a daily timer. An expired one needs "
+                + "\"martlet ca withdraw NAME\" and \"martlet ca issue NAME --out DIR\"."
+            : "Run \"martlet cert renew NAME --dir DIR\" on the output of \"martlet init\", or use your own CA, and "
+                + "give the client its files."
+        return Finding(
+            .clientCertificate, .risk,
+            due[0].client.isRefused
+                ? "Clients are refused, because their certificates have expired."
+                : "The certificates of clients expire soon.", evidence: evidence,
+            fix: remedy + " Then restart the client, if it does not reconnect with the new one.")
+    }
+
+    private static let manualRenewal =
         "Run \"martlet cert renew --dir DIR\" on the output of \"martlet init\", or issue certificates with your own "
         + "CA. Copy them over the old files: no restart is needed."
 
@@ -22,7 +62,7 @@ extension Survey {
             "A certificate of \(name) is not valid for its address.",
             evidence: evidence,
             fix: "Check that \(name) has its own files, and advertises its own address. "
-                + Self.renewal)
+                + renewal)
     }
 
     private func file(of name: String, _ report: MemberReport) -> Finding? {
@@ -47,7 +87,7 @@ extension Survey {
             "The certificate of this command "
                 + (ownCertificates.allSatisfy { $0.isValid(at: now) }
                     ? "expires soon." : "is not valid now."),
-            evidence: evidence, fix: Self.renewal)
+            evidence: evidence, fix: renewal)
     }
 
     private var expiry: Finding? {
@@ -68,7 +108,7 @@ extension Survey {
             isValid
                 ? "Certificates expire soon."
                 : "Certificates have expired or are not valid yet, so new connections fail.",
-            evidence: due.map(\.text), fix: Self.renewal)
+            evidence: due.map(\.text), fix: renewal)
     }
 }
 

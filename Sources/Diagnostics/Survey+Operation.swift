@@ -197,7 +197,9 @@ extension Survey {
                 "It has \(Units.count(members.count, "member")), and the desired size is \(size)."
             ],
             fix: size > members.count
-                ? "Start the missing members, or run \"martlet scale \(members.count)\"."
+                ? (newest?.ca == nil
+                    ? "Start the missing members" : "Add hosts with \"martlet token create\"")
+                    + ", or run \"martlet scale \(members.count)\"."
                 : "Surplus members leave once the others are up and have caught up: run \"martlet status\" again."
         )
     }

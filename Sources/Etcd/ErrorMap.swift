@@ -49,6 +49,11 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
         "etcdserver: can only promote a learner member which is in sync with leader"
     case tooManyLearners = "etcdserver: too many learner members in cluster"
     case unhealthy = "etcdserver: unhealthy cluster"
+    /// This and the next error occur only with a managed CA.
+    case administratorRequired =
+        "etcdserver: permission denied: this needs the administrator's certificate"
+    case hostNotAdmitted =
+        "etcdserver: this host was removed, is a clone, or was never admitted: see \"martlet join\""
 
     // Maintenance and health
     case badLeaderTransferee = "etcdserver: bad leader transferee"
@@ -153,7 +158,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
             .deadlineExceeded
         case .leaseNotFound, .memberNotFound, .unknownHealthService:
             .notFound
-        case .permissionDenied:
+        case .permissionDenied, .administratorRequired, .hostNotAdmitted:
             .permissionDenied
         case .noSpace, .responseTooLarge, .responseDropped:
             .resourceExhausted

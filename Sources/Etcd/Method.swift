@@ -18,7 +18,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case rangeStream, downgrade
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
-    case query, format, report, changes, archive, scale, bundle, standby, quota
+    case query, format, report, changes, archive, scale, bundle, standby, quota, ca
 
     /// The HTTP/2 `:path` of the method.
     package var path: String {
@@ -85,6 +85,7 @@ package enum Method: Int, CaseIterable, Sendable {
         case .bundle: "/martletpb.Status/Bundle"
         case .standby: "/martletpb.Cluster/Standby"
         case .quota: "/martletpb.Storage/Quota"
+        case .ca: "/martletpb.Cluster/CA"
         }
     }
 
@@ -119,7 +120,7 @@ package enum Method: Int, CaseIterable, Sendable {
         switch self {
         case .memberList, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .alarm, .status,
             .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .format, .report,
-            .archive, .scale, .bundle, .standby, .quota:
+            .archive, .scale, .bundle, .standby, .quota, .ca:
             64 << 10
         default: nil
         }

@@ -24,6 +24,9 @@ extension Configuration {
             initialCluster = [InitialMember(name: name, peerURLs: initialAdvertisePeerURLs)]
         }
         listensToPeersByDefault = (given.setting("listen-peer-urls")?.text ?? "").isEmpty
+        advertisesDefaultPeerURL =
+            initialAdvertisePeerURLs.map(\.description)
+            == [GivenSettings().text("initial-advertise-peer-urls")]
         autoCompaction = try Self.autoCompaction(&given)
         try checkSizes()
         try checkURLs(&given)
@@ -33,6 +36,7 @@ extension Configuration {
             listening: listenPeerURLs, advertised: opensPorts ? initialAdvertisePeerURLs : [],
             hasOthers: hasOthers)
         given.warnings += peerTLS.warnings(listening: listenPeerURLs, hasOthers: hasOthers)
+        try completeManagedCA(given)
         peerTLS.dropIneffective()
         fastFailover =
             (given.setting("election-timeout")?.text ?? "").isEmpty

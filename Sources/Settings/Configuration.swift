@@ -32,6 +32,8 @@ package struct Configuration: Sendable, Equatable {
 
     // Bootstrap and membership.
     package var initialAdvertisePeerURLs: [EndpointURL] = []
+    /// Whether `initialAdvertisePeerURLs` has the default value, which says nothing about where the member is.
+    package var advertisesDefaultPeerURL = true
     package var initialCluster: [InitialMember] = []
     package var initialClusterToken = ""
     package var discovery = DiscoverySettings()
@@ -100,6 +102,10 @@ package struct Configuration: Sendable, Equatable {
     package var obsoleteCipherSuites: [String] = []
 
     package var peerTLS = PeerTLSSettings()
+    /// The folder of a managed CA; empty if the operator provides the certificates.
+    package var caDirectory = ""
+    /// The given values of `Configuration.inheritedFlags`, each as FLAG=VALUE.
+    package var inheritedSettings: [String] = []
 
     // Limits.
     package var maxRequestBytes = 0

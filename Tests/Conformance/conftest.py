@@ -23,6 +23,7 @@ from client import Client, WatchStream
 from cluster import wait_until
 from etcdctl import TOOLS
 from hosts import running_hosts
+from managed_hosts import running_site
 from server import Server, client_loops, is_etcd
 from v2 import V2
 
@@ -181,6 +182,12 @@ def shim(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def empty(start: Callable[..., tuple[Server, Client]]) -> Client:
     """A client of a server that nobody used before."""
     return start()[1]
+
+
+@pytest.fixture
+def managed(tmp_path):
+    with running_site(tmp_path) as running:
+        yield running
 
 
 @pytest.fixture

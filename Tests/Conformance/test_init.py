@@ -158,7 +158,7 @@ def test_the_folders(tmp_path):
     refused("cert", "add-client", "admin", "--dir", out, saying="exists")
     refused("cert", "add-member", "n1=10.0.0.9", "--dir", out, saying="both use the name n1", status=2)
     refused("cert", "renew", "n9", "--dir", out, saying="no member or client named")
-    refused("cert", "list", "--dir", tmp_path, saying="--dir must be")
+    refused("cert", "list", "--dir", tmp_path, saying="Name the directory")
     assert files(tmp_path) == {f"out/{name}": text for name, text in written.items()}
 
 

@@ -19,6 +19,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
+import grpc
 import pytest
 from google.protobuf.descriptor import Descriptor, FieldDescriptor, MethodDescriptor
 from google.protobuf.descriptor_pb2 import FieldDescriptorProto
@@ -26,6 +27,7 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 from auth import DENIED, READ, USER_EMPTY, guarded
 from client import Client, rejected
 from cluster import Cluster, wait_until
+from managed_hosts import Site, application, openssl
 from server import REPOSITORY, Server
 
 pytestmark = pytest.mark.martlet
@@ -76,7 +78,7 @@ def call(generated: Path, pb: ModuleType, methods: dict[str, MethodDescriptor]) 
     """Calls a method through its generated stub, and fails on unknown fields. A stream's messages are merged."""
     stubs = load(generated / "martlet_pb2_grpc.py")
 
-    def call(client: Client, name: str, **fields: object) -> Any:
+    def call(client: Client, name: str, /, **fields: object) -> Any:
         method = methods[name]
         stub = getattr(stubs, f"{method.containing_service.name}Stub")(client.channel)
         request = getattr(pb, method.input_type.name)(**fields)
@@ -116,7 +118,7 @@ def swift_fields(body: str) -> Iterator[tuple[int, str, str]]:
     """Numbers, names and types; the type of an array begins with a bracket."""
     body = NESTED_STRUCT.sub("", body)
     for number, name in re.findall(r"fields\.field\(\s*(\d+),\s*&(\w+)", body):
-        [kind] = re.findall(rf'^(?:[\w()]+ )*var {name}(?::| =) (\[?\w+|"")', body, re.M)
+        [kind] = re.findall(rf'^(?:[\w()]+ )*var {name}(?::| =) (?:CARecord\.(?=[A-Z]))?(\[?\w+|"")', body, re.M)
         yield int(number), folded(name), folded({'""': "String", "false": "Bool"}.get(kind, kind))
 
 
@@ -229,6 +231,32 @@ def test_report(call: Call) -> None:
         assert [Path(report.data_directory) for report in reports] == [each.data_dir for each in cluster.members]
 
 
+@pytest.mark.cluster
+@pytest.mark.netns
+def test_ca(call: Call, pb: ModuleType, managed: Site) -> None:
+    [member] = managed.cluster(1)
+    folder = managed.folder / "shop"
+    member.run("ca", "issue", "shop", f"--out={folder}")
+    member.run("ca", "issue", "till", f"--out={managed.folder}/till")
+    with member.client() as client:
+        assert [host.name for host in call(client, "CA").record.hosts] == [member.name]
+    openssl("req", "-new", "-key", folder / "client.key", "-subj", "/CN=root", "-outform", "DER",
+            "-out", folder / "der", "-addext", f"subjectAltName=IP:{member.address}",
+            "-addext", "extendedKeyUsage=serverAuth")
+    fields = {"signing_request": (folder / "der").read_bytes(), "seconds": 10**8, "now": 1}
+    with member.client(application(folder)) as client:
+        response = call(client, "CA", action="RENEW", name="shop", **fields)
+        for action in pb.CARequest.Action.keys():
+            for name in "root", "till", member.name:
+                with pytest.raises(grpc.RpcError, match="administrator's certificate"):
+                    call(client, "CA", action=action, name=name, **fields)
+    assert not response.record.hosts and not response.record.clients
+    (folder / "renewed").write_text(response.certificate)
+    text = openssl("x509", "-in", folder / "renewed", "-text")
+    assert re.search("Subject: .*CN ?= ?shop", text) and "Server Authentication" not in text
+    assert member.address not in text
+
+
 def test_bundle(call: Call, start: Callable[..., tuple[Server, Client]]) -> None:
     bundle = call(start("--max-txn-ops=77")[1], "Bundle")
     assert "--max-txn-ops=77" in bundle.settings
@@ -238,7 +266,7 @@ def test_bundle(call: Call, start: Callable[..., tuple[Server, Client]]) -> None
 
 def test_permissions_are_as_the_comments_say(call: Call, methods: dict[str, MethodDescriptor]) -> None:
     needs_root = set(re.findall(r"Needs the role root.*?rpc (\w+)", PROTO.read_text(), re.S))
-    assert methods.keys() - needs_root == {"Report", "Changes"}
+    assert methods.keys() - needs_root == {"Report", "Changes", "CA"}
     with guarded() as (users, _):
         reader = users.make("reader", (READ, b"allowed"))
         for name in needs_root:

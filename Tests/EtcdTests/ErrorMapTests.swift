@@ -109,6 +109,14 @@ struct ErrorMapTests {
             .timeoutAppliedIndex, 14,
             "etcdserver: request timed out, waiting for the applied index took too long"
         ),
+        (
+            .administratorRequired, 7,
+            "etcdserver: permission denied: this needs the administrator's certificate"
+        ),
+        (
+            .hostNotAdmitted, 7,
+            "etcdserver: this host was removed, is a clone, or was never admitted: see \"martlet join\""
+        ),
         (.unhealthy, 14, "etcdserver: unhealthy cluster"),
         (.corrupt, 15, "etcdserver: corrupt cluster"),
         (.notSupportedForLearner, 9, "etcdserver: rpc not supported for learner"),

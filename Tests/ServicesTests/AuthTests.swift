@@ -22,7 +22,7 @@ import Testing
         #expect(
             open == [
                 .authStatus, .authenticate, .healthCheck, .healthWatch, .healthList, .lock, .unlock,
-                .campaign, .proclaim, .leader, .observe, .resign,
+                .campaign, .proclaim, .leader, .observe, .resign, .ca,
             ])
     }
 

@@ -78,7 +78,7 @@ import Testing
     /// Martlet's own flags, whose names no flag of etcd can take.
     private static let ownNames = [
         "martlet-anonymous-status", "martlet-failover-timeout", "martlet-failover-adaptive",
-        "martlet-quorum-first", "martlet-leader-priority",
+        "martlet-quorum-first", "martlet-leader-priority", "martlet-ca-dir",
         "martlet-status-page", "martlet-close-when-isolated", "martlet-close-when-sick",
         "martlet-voter-replacement-timeout",
         "martlet-never-vote", "martlet-failure-domain", "martlet-client-loops",

@@ -27,6 +27,7 @@ import Testing
         "Sources/Member/Auth/JWTMethod.swift",
         "Sources/Member/Host/HostedMember.swift",
         "Sources/Member/Lease/SharedLeases.swift",
+        "Sources/Member/ManagedCA/CABug.swift",
         "Sources/Member/Requests/ReplicaInbox.swift",
         "Sources/Member/Store/CheckpointWork.swift",
         "Sources/Query/Query.swift",

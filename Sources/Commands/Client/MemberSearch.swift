@@ -49,12 +49,13 @@ enum MemberSearch {
             .compactMap { $0 }
             doneCount = results.count
             try CallInterrupt.check()
-            var (found, reasons) = ([Connection](), [String]())
+            var (found, reasons, fault) = ([Connection](), [String](), ConnectionFault.other)
             for result in results {
                 switch result {
                 case .success(let connection): found.append(connection)
                 case .failure(let error):
                     if !reasons.contains("\(error)") { reasons.append("\(error)") }
+                    if error.fault == .untrustedCertificate { fault = error.fault }
                 }
             }
             if let serving = found.first(where: {
@@ -71,7 +72,7 @@ enum MemberSearch {
                 return fallback
             }
             guard doneCount < count else {
-                throw .connection(reason: reasons.joined(separator: "; "))
+                throw .connection(reason: reasons.joined(separator: "; "), fault: fault)
             }
         }
     }

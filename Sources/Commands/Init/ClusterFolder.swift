@@ -138,8 +138,9 @@ struct ClusterFolder {
     private func checkExists() throws(CommandError) {
         guard access(caFile, R_OK) != 0 else { return }
         throw .refused(
-            "\(caFile): \(String(cString: strerror(errno))). --dir must be the directory that "
-                + "\"martlet init\" wrote")
+            "\(caFile): \(String(cString: strerror(errno))). Name the directory that "
+                + "\"martlet init\" wrote. For a cluster with a managed CA, see \"martlet ca status\" instead"
+        )
     }
 
     private func text(_ file: String) throws(CommandError) -> String {
@@ -223,7 +224,7 @@ struct ClusterFolder {
         for holder in holders where !members.isEmpty {
             let (file, variable, value) =
                 holder.member == nil
-                ? ("\(holder.name)/env", "ETCDCTL_ENDPOINTS", Self.endpoints(members))
+                ? ("\(holder.name)/env", "ETCDCTL_ENDPOINTS", Self.endpoints(members.map(\.client)))
                 : (
                     "\(holder.name)/\(Self.settingsName)", "ETCD_MARTLET_MEMBERS",
                     MemberPlan.list(members)
@@ -258,7 +259,8 @@ struct ClusterFolder {
         if let member = holder.member {
             files[Self.settingsName] = member.settings(among: members, token: token)
         } else {
-            files["env"] = clientVariables(of: holder, members)
+            files["env"] = Self.clientVariables(
+                in: "\(path)/\(holder.name)", endpoints: members.map(\.client))
         }
         return files
     }
@@ -276,23 +278,25 @@ struct ClusterFolder {
             days: days)
     }
 
-    private static func endpoints(_ members: [MemberPlan]) -> String {
-        "'\(members.map(\.client.description).joined(separator: ","))'"
+    /// The value of ETCDCTL_ENDPOINTS, quoted.
+    static func endpoints(_ urls: [EndpointURL]) -> String {
+        urls.map(\.description).joined(separator: ",").shellWord
     }
 
-    private func clientVariables(of holder: Holder, _ members: [MemberPlan]) -> String {
+    /// The file `env` of a client's folder.
+    static func clientVariables(in path: String, endpoints urls: [EndpointURL]) -> String {
         let current = getcwd(nil, 0)
         defer { free(current) }
         let start = path.hasPrefix("/") ? "" : current.map { String(cString: $0) + "/" } ?? ""
         return """
             # Variables for etcdctl and martlet. Load them with: . PATH/env
             # bash and zsh find the certificates beside this file, so it can be moved. Other shells need its path.
-            martlet_folder=\("\(start)\(path)/\(holder.name)".shellWord)
+            martlet_folder=\("\(start)\(path)".shellWord)
             if [ -n "${BASH_SOURCE:-}${ZSH_VERSION:-}" ]; then
                 martlet_folder=$(CDPATH= cd -- "$(dirname -- "${BASH_SOURCE:-$0}")" && pwd)
             fi
             export ETCDCTL_API=3
-            export ETCDCTL_ENDPOINTS=\(Self.endpoints(members))
+            export ETCDCTL_ENDPOINTS=\(endpoints(urls))
             export ETCDCTL_CACERT="$martlet_folder/ca.pem"
             export ETCDCTL_CERT="$martlet_folder/client.pem"
             export ETCDCTL_KEY="$martlet_folder/client.key"

@@ -70,6 +70,8 @@ extension Method {
         case .authStatus, .authenticate: AccessRule(requirement: .nothing, stage: .onArrival)
         case .healthCheck, .healthWatch, .healthList:
             AccessRule(requirement: .nothing, stage: .onArrival)
+        // The service decides by the certificate, whether or not authentication is enabled.
+        case .ca: AccessRule(requirement: .nothing, stage: .onArrival)
         // These are built from other RPCs, each of which is checked with the caller's credentials.
         case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign:
             AccessRule(requirement: .nothing, stage: .onArrival)

@@ -5,7 +5,7 @@
 //
 //   requests: 1 request*   request: 1 sequence  2 kind  3 message  4 nonce  5 user  6 auth revision  7 term  8 round
 //                                   9 lightly loaded  10 API v2  11 format  12 fence  13 retry  14 burst  15 archive
-//                                   16 no longer used  17 standby  18 quota  19 connection
+//                                   16 no longer used  17 standby  18 quota  19 connection  20 CA
 //   responses: 1 response*   response: 1 sequence  2 index  3 outcome  4 message  5 status text  6 term  7 round
 //                                      8 exceeded limit  9 its member  10 that member's memory limit in MiB
 //
@@ -82,7 +82,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     /// flag, and their messages have no field 1. An older leader ignores the flag and tries to revoke lease 0, which
     /// never exists, so it rejects only this request.
     enum ExtendedKind {
-        case v2, format, archive, standby, quota
+        case v2, format, archive, standby, quota, ca
     }
 
     package var sequence: UInt64 = 0
@@ -126,6 +126,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 17: if try reader.bool(field) { extendedKind = .standby }
             case 18: if try reader.bool(field) { extendedKind = .quota }
             case 19: connection = try reader.uint64(field)
+            case 20: if try reader.bool(field) { extendedKind = .ca }
             default: try reader.skip(field)
             }
         }
@@ -150,6 +151,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(17, extendedKind == .standby)
         writer.bool(18, extendedKind == .quota)
         writer.uint64(19, connection)
+        writer.bool(20, extendedKind == .ca)
     }
 }
 
@@ -199,6 +201,7 @@ extension ForwardedRequestFields {
         case .control(.archive(let message)): set(extended: .archive, message)
         case .control(.standby(let message)): set(extended: .standby, message)
         case .control(.quota(let message)): set(extended: .quota, message)
+        case .control(.ca(let message)): set(extended: .ca, message)
         case .follow: set(extended: .standby, StandbyRequest.with { $0.action = .obsolete })
         case .loginUsed(let message): set(.loginUsed, message)
         case .moveLeader, .defragment, .readIndex, .subscribe: return nil
@@ -256,6 +259,7 @@ extension ForwardedRequestFields {
         case .archive: return .control(.archive(try ArchiveRequest(decoding: bytes)))
         case .standby: return .control(.standby(try StandbyRequest(decoding: bytes)))
         case .quota: return .control(.quota(try QuotaRequest(decoding: bytes)))
+        case .ca: return .control(.ca(try CARequest(decoding: bytes)))
         case nil: break
         }
         guard let kind = Kind(rawValue: kind) else { throw .unknownKind(kind) }

@@ -75,4 +75,6 @@ package enum PeerFrame: UInt8 {
     case report = 25
     /// Forward channel, where it does not queue behind entries: a `HealthBeacon`.
     case beacon = 26
+    /// Bootstrap channel: an admitted host asks for the keys of a managed CA, and gets them in a `bootstrapResponse`.
+    case caKeysRequest = 27
 }

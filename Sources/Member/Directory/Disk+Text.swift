@@ -14,10 +14,14 @@ extension Disk {
 
     /// Atomically and durably creates or replaces a text file.
     package func replace(_ path: String, with text: String) throws(DiskError) {
+        try replace(path, with: Array(text.utf8))
+    }
+
+    package func replace(_ path: String, with bytes: [UInt8]) throws(DiskError) {
         let scratch = "\(path).new"
         try remove(scratch)
         let file = try open(scratch, create: true)
-        try file.write(Array(text.utf8), at: 0)
+        try file.write(bytes, at: 0)
         try file.sync()
         try rename(scratch, to: path)
         try syncDirectory(DataDirectory.parent(of: path))

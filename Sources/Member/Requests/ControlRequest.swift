@@ -13,12 +13,15 @@ package enum ControlRequest: Sendable {
     case standby(StandbyRequest)
     /// Lists or changes the quota rules.
     case quota(QuotaRequest)
+    /// Reads or changes the record of a managed CA; the receiving member has checked the sender.
+    case ca(CARequest)
 
     /// The API method whose access rule applies; nil for an action that members request on their own.
     var method: Method? {
         switch self {
         case .format: .format
         case .quota: .quota
+        case .ca: nil
         case .archive(let request): request.action.isInternal ? nil : .archive
         case .standby(let request): request.action.isInternal ? nil : .standby
         }
@@ -28,6 +31,7 @@ package enum ControlRequest: Sendable {
     var isHighPriority: Bool {
         switch self {
         case .format, .standby, .quota: true
+        case .ca(let request): request.action != .renew
         case .archive: false
         }
     }
@@ -41,6 +45,7 @@ extension Executor {
         case .archive(let request): try archive(request)
         case .standby(let request): try run(request)
         case .quota(let request): try quota(request)
+        case .ca(let request): try run(request)
         }
     }
 }

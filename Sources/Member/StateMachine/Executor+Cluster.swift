@@ -51,6 +51,7 @@ extension Executor {
         }
         try checkIfStrict { rules throws(EtcdError) in try rules.checkRemoving(row.member) }
         try storing { () throws(StorageError) in try memberRegistry.remove(row.member) }
+        try forgetHost(of: row)
         return memberListResponse()
     }
 

@@ -38,6 +38,8 @@ package struct ExecutorSettings: Equatable, Sendable {
     package var enforcesQuotaRules = true
     /// Whether auto-compaction is only a standby's default, which ends with its promotion.
     package var compactsOnlyAsStandby = false
+    /// Whether only hosts that a token has admitted may join.
+    package var managesCA = false
     /// Values below this size are never compressed or delta-encoded; only tests and the simulator change it.
     var encodedBytesMin = KeyWriter.encodedBytesMin
     #if SIMULATION
@@ -348,6 +350,7 @@ package final class Executor {
         case .memberPromote(let request): return try promoteMember(request)
         case .publishMember(let request): return try publishMember(request)
         case .memberReplace(let request, let nonce):
+            try checkAdmitted(request)
             return try request.oldID == 0
                 ? joinMember(request, nonce: nonce) : replaceMember(request, nonce: nonce)
         case .declareMembers(let request): return try declareMembers(request)

@@ -72,6 +72,8 @@ extension ReplicaRequest.Body {
             RequestKind(nil, [.logged, .highPriority, .members])
         case .auth(.login): RequestKind(.authenticate, .logged)
         case .auth(let command): RequestKind(command.method, [.logged, .highPriority])
+        case .control(.ca(let request)) where request.action == .admit && !request.name.isEmpty:
+            RequestKind(nil, [.logged, .highPriority, .members])
         case .control(let request):
             RequestKind(
                 request.method, request.isHighPriority ? [.logged, .highPriority] : .logged)

@@ -137,7 +137,7 @@ package struct DataLayout {
     ///
     /// Files left in the bare mount point may be stale. A copy of DATA, recognized by its different inode, does not
     /// count as unmounted if its `member` has data.
-    var isUnmounted: Bool {
+    package var isUnmounted: Bool {
         if Paths.resolved(member) == nil, Paths.isLink(member) { return true }
         guard let inode = marker.mountedIn, !isMemberMounted else { return false }
         return inode == Paths.inode(of: root) || marker.isMoving

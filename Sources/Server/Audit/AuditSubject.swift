@@ -72,6 +72,7 @@ enum AuditSubject {
         case .standby:
             json.number("action", Int64(try StandbyRequest(decoding: message).action.rawValue))
         case .quota: quota(try QuotaRequest(decoding: message), &json)
+        case .ca: ca(try CARequest(decoding: message), &json)
         case .changes:
             let request = try ChangesRequest(decoding: message)
             range(request.key, request.rangeEnd, &json)
@@ -89,6 +90,12 @@ enum AuditSubject {
             break
         }
         return json.bytes
+    }
+
+    private static func ca(_ request: CARequest, _ json: inout JSONWriter) {
+        json.number("action", Int64(request.action.rawValue))
+        json.text("name", request.action == .createToken ? request.token.id : request.name)
+        if !request.prefix.isEmpty { json.binary("prefix", request.prefix) }
     }
 
     private static func read(_ request: RangeRequest, _ json: inout JSONWriter) {

@@ -131,9 +131,18 @@ final class AutomaticJoin: Sendable {
     private func tryToJoin(_ reasons: inout [String], _ isClusterFull: inout Bool)
         -> StoredIdentity?
     {
-        let targets = configuration.martletMembers.resolve(
-            defaultingTo: configuration.initialAdvertisePeerURLs.first, names: SystemResolver(),
-            failures: &reasons)
+        // With a managed CA nobody updates the flag, but the member has kept the last list that it saw.
+        // At another address this host may be a clone, which must not look for the original's cluster.
+        let last = CAFolder(of: configuration)?.members.map(\.peer) ?? []
+        let known =
+            last.contains(where: configuration.initialAdvertisePeerURLs.contains) ? last : []
+        var targets: [MemberSeeds.Target] = []
+        for seeds in [configuration.martletMembers, MemberSeeds(at: known)] {
+            targets += seeds.resolve(
+                defaultingTo: configuration.initialAdvertisePeerURLs.first, names: SystemResolver(),
+                failures: &reasons
+            ).filter { [targets] in !targets.contains($0) }
+        }
         var faults: [String: String] = [:]
         let responses = targets.map { target in
             (

@@ -13,22 +13,22 @@ extension Configuration {
     ) throws(TransportError) -> PeerTLS? {
         guard peerTLS.isComplete else { return nil }
         let maximum = tlsMaxVersion?.transportVersion
-        return try PeerTLS(
-            PeerTLSConfiguration(
-                certificateFile: peerTLS.certFile, keyFile: peerTLS.keyFile,
-                clientCertificateFile: peerTLS.outgoingCertFile,
-                clientKeyFile: peerTLS.outgoingKeyFile,
-                trustedCAFile: peerTLS.trustedCAFile.isEmpty ? nil : peerTLS.trustedCAFile,
-                revocationFile: peerTLS.crlFile.isEmpty ? nil : peerTLS.crlFile,
-                verifiesServers: peerTLS.verifiesServers,
-                requireClientCertificate: peerTLS.requiresCertificate,
-                allowedCommonNames: peerTLS.allowedCommonNames,
-                allowedHostnames: peerTLS.allowedHostnames,
-                skipClientSANVerification: peerTLS.skipsClientSANVerification,
-                isShared: peerTLS.isShared,
-                minimumVersion: maximum == .tls12 ? .tls12 : .tls13, maximumVersion: maximum,
-                cipherSuites: cipherSuites.map(\.openSSLName)),
-            report: report)
+        var settings = PeerTLSConfiguration(
+            certificateFile: peerTLS.certFile, keyFile: peerTLS.keyFile,
+            clientCertificateFile: peerTLS.outgoingCertFile,
+            clientKeyFile: peerTLS.outgoingKeyFile,
+            trustedCAFile: peerTLS.trustedCAFile.isEmpty ? nil : peerTLS.trustedCAFile,
+            revocationFile: peerTLS.crlFile.isEmpty ? nil : peerTLS.crlFile,
+            verifiesServers: peerTLS.verifiesServers,
+            requireClientCertificate: peerTLS.requiresCertificate,
+            allowedCommonNames: peerTLS.allowedCommonNames,
+            allowedHostnames: peerTLS.allowedHostnames,
+            skipClientSANVerification: peerTLS.skipsClientSANVerification,
+            isShared: peerTLS.isShared,
+            minimumVersion: maximum == .tls12 ? .tls12 : .tls13, maximumVersion: maximum,
+            cipherSuites: cipherSuites.map(\.openSSLName))
+        settings.acceptsJoins = !caDirectory.isEmpty
+        return try PeerTLS(settings, report: report)
     }
 }
 

@@ -47,7 +47,8 @@ final class ClientPorts {
         network.connectionErrors.bind { counters.counts.connectionErrors }
         for endpoint in configuration.clientListeners {
             let listener = try configuration.listener(
-                at: endpoint, registry: client, allowance: allowance)
+                at: endpoint, registry: client, allowance: allowance,
+                certificates: services.metrics.certificates.clients)
             listeners.append(listener)
             for url in [endpoint.url, endpoint.plainURL].compactMap(\.self) {
                 logger.info("listening for client traffic", metadata: ["url": "\(url)"])
@@ -76,14 +77,15 @@ final class ClientPorts {
 extension Configuration {
     /// Opens a port for clients, or for metrics and probes; must not be called on an event loop.
     func listener(
-        at endpoint: ClientListener, registry: HandlerRegistry, allowance: ConnectionAllowance
+        at endpoint: ClientListener, registry: HandlerRegistry, allowance: ConnectionAllowance,
+        certificates: ClientCertificates? = nil
     ) throws(TransportError) -> Listener {
         let url = endpoint.url
         var settings = ListenerConfiguration(
             address: url.listenerAddress,
             tls: url.scheme.isSecure ? clientTLS : nil, limits: connectionLimits,
             servesRPC: endpoint.servesRPC, reusesPort: socketReusePort)
-        settings.servesHTTP = endpoint.servesHTTP
+        (settings.servesHTTP, settings.clientCertificates) = (endpoint.servesHTTP, certificates)
         settings.acceptsPlainText = endpoint.plainURL != nil
         // Restrict the socket to its owner, as k8s-dqlite does, because its clients are not authenticated.
         if k8sDqlite.isOn { settings.socketMode = 0o600 }

@@ -43,6 +43,8 @@ struct ServiceDependencies: Sendable {
     let v2: V2Statistics?
     /// Nil unless the member is configured as a standby.
     let relay: RelayLoop?
+    /// Nil unless the member manages a CA.
+    let signer: CAKeeper?
     /// Nil if the discovery service is disabled.
     let discovery: V2Statistics?
 }
@@ -79,6 +81,7 @@ final class LoopServices {
             reporter.collect(on: loop) { done(ClusterReport(reports: $0).encoded()) }
         }
         context.relay = dependencies.relay?.sender(on: loop)
+        context.signer = dependencies.signer
         context.bundle = { [observer = dependencies.reporter.observer] in
             observer.bundle().encoded()
         }

@@ -24,6 +24,7 @@ extension ServerNode {
         settings.promotesLearners = configuration.autoPromote
         settings.hasAutomaticMembership = configuration.allowsAutomaticJoin
         settings.correctsPeerURLs = !configuration.advertisesDefaultPeerURL
+        settings.executor.managesCA = !configuration.caDirectory.isEmpty
         settings.voting = configuration.voting
         settings.voterReplacementMilliseconds = configuration.voterReplacementMilliseconds
         settings.failureDomain = configuration.failureDomain

@@ -75,6 +75,7 @@ final class ServerNode {
     private let backups: BackupScheduler?
     private let archive: ArchiveThread
     private var standby: StandbyThread?
+    private var caKeeper: CAKeeper?
     private let clocks = PeerClocks()
     private let clusterFiles: ClusterFiles?
     private let statefulSet: StatefulSetWatch?
@@ -151,10 +152,16 @@ final class ServerNode {
             slowTurns: SlowTurnLogger(limit: configuration.warningApplyDuration, logger: logger),
             loop: peerGroup.next())
         ServerNode.log(opened, in: directory, logger)
-        connectComponents(sink, in: directory)
+        connectComponents(sink, client, in: directory)
     }
 
-    private func connectComponents(_ sink: LogSink, in directory: DataDirectory) {
+    private func connectComponents(
+        _ sink: LogSink, _ client: BootstrapClient, in directory: DataDirectory
+    ) {
+        caKeeper = CAKeeper(configuration, pages, inbox, client, metrics.certificates, logger)
+        peers.joinService = caKeeper.map {
+            JoinService($0, settings: configuration.inheritedSettings, logger: logger)
+        }
         standby = StandbyThread(
             configuration, identity, pages: pages, directory: directory.path, inbox: inbox,
             backups: backups, metrics: metrics, logger: logger)
@@ -212,6 +219,7 @@ final class ServerNode {
             archive.start()
             standby?.start()
             statefulSet?.start()
+            caKeeper?.start()
         case .confirm:
             initialMemberCheck?.start(
                 confirmed: { [inbox] in inbox.add(.bootstrapConfirmed) },
@@ -278,6 +286,7 @@ final class ServerNode {
             initialMemberCheck?.stop()
             backups?.stop()
             statefulSet?.stop()
+            caKeeper?.stop()
             portOpener.stop(awaitsCalls: !restarts)
             // Forwarded writes need it until they have ended.
             standby?.stop()
@@ -441,7 +450,7 @@ final class ServerNode {
             reporter: ClusterReporter(observer, peers: peers),
             servesStatusPage: configuration.servesStatusPage,
             v2Hint: RateLimitedWarning(logger, seconds: 3600),
-            v2: metrics.v2, relay: standby?.relay,
+            v2: metrics.v2, relay: standby?.relay, signer: caKeeper,
             discovery: configuration.enableDiscoveryService ? V2Statistics() : nil)
     }
 }

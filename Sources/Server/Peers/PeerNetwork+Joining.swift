@@ -12,6 +12,12 @@ internal import Storage
 internal import Transport
 
 extension PeerNetwork {
+    struct Joiner {
+        let number: UInt64
+        let isWaiting: () -> Bool
+        let respond: (RequestOutcome) -> Void
+    }
+
     /// Handles a request from a node that is not a member yet, or from an operator's command.
     func handleBootstrapRequest(
         _ kind: PeerFrame, _ bytes: [UInt8], _ connection: PeerConnection
@@ -29,7 +35,8 @@ extension PeerNetwork {
                 connection, BootstrapProposalResponse.with { $0.refusal = refusal }.encoded())
         case .joinRequest:
             let authenticated = try AuthenticatedRequest(decoding: bytes)
-            let request = try MemberReplaceRequest(decoding: authenticated.content.array)
+            var request = try MemberReplaceRequest(decoding: authenticated.content.array)
+            request.pin = connection.certificate?.pin ?? ""
             guard request.oldID == 0, !request.peerURLs.isEmpty,
                 ClusterLimits.allow(urls: request.peerURLs),
                 request.name.utf8.count <= ClusterLimits.nameBytesMax
@@ -74,6 +81,10 @@ extension PeerNetwork {
         if refusal == nil, connection.certificate?.isForMember(at: urls) == false {
             refusal = "its certificate is not valid for any host of \(urls.joined(separator: ", "))"
         }
+        // The leader checks a joiner again; this spares it the requests of a removed host that keeps trying.
+        if refusal == nil, joinService?.isAdmitted(connection.certificate) == false {
+            refusal = EtcdError.hostNotAdmitted.rawValue
+        }
         guard let refusal else { return true }
         refuse(connection, refusal)
         return false
@@ -91,10 +102,7 @@ extension PeerNetwork {
     /// Sends the outcome of a request that `submit` passed to the replica.
     func respond(_ content: RequestOutcome, toJoiner number: UInt64) {
         guard let index = joiners.firstIndex(where: { $0.number == number }) else { return }
-        let fields = ForwardedResponseFields(
-            ForwardedResponse(sequence: 0, index: .zero, content: content))
-        _ = joiners.remove(at: index).connection.send(
-            kind: PeerFrame.bootstrapResponse.rawValue, fields.encoded())
+        joiners.remove(at: index).respond(content)
     }
 
     var ownIdentity: Identity {
@@ -108,7 +116,8 @@ extension PeerNetwork {
     }
 
     func replace(_ connection: PeerConnection, _ bytes: [UInt8]) throws(WireError) {
-        let request = try MemberReplaceRequest(decoding: bytes)
+        var request = try MemberReplaceRequest(decoding: bytes)
+        request.pin = connection.certificate?.pin ?? ""
         // A node that was never a member must authenticate with a `joinRequest` instead.
         guard request.oldID != 0 else { return connection.close() }
         guard !gate.needsSecret else {
@@ -133,10 +142,22 @@ extension PeerNetwork {
         _ body: ReplicaRequest.Body, for connection: PeerConnection, byteCount: Int,
         by authority: Principal = .anonymous
     ) {
-        joiners.removeAll { !$0.connection.isOpen }
+        submit(body, byteCount: byteCount, by: authority, while: { connection.isOpen }) { content in
+            let fields = ForwardedResponseFields(
+                ForwardedResponse(sequence: 0, index: .zero, content: content))
+            _ = connection.send(kind: PeerFrame.bootstrapResponse.rawValue, fields.encoded())
+        }
+    }
+
+    /// Queues a request for the replica, and passes its outcome to `completion` on this event loop.
+    func submit(
+        _ body: ReplicaRequest.Body, byteCount: Int, by authority: Principal = .anonymous,
+        while isWaiting: @escaping () -> Bool, _ completion: @escaping (RequestOutcome) -> Void
+    ) {
+        joiners.removeAll { !$0.isWaiting() }
         joinerCount += 1
         let number = joinerCount
-        joiners.append((number, connection))
+        joiners.append(Joiner(number: number, isWaiting: isWaiting, respond: completion))
         var requests = [
             ReplicaRequest(
                 origin: .joiner(number), body: body, byteCount: byteCount, principal: authority)

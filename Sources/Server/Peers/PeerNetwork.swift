@@ -37,8 +37,10 @@ final class PeerNetwork: @unchecked Sendable {
     private(set) var links: [MemberLinks] = []
     /// Incoming connections on the log and forward channels.
     private(set) var accepted: [PeerConnection] = []
-    /// Bootstrap connections whose request is waiting for the replica; the next request prunes closed ones.
-    var joiners: [(number: UInt64, connection: PeerConnection)] = []
+    /// Requests of non-members that are waiting for the replica; the next request prunes abandoned ones.
+    var joiners: [Joiner] = []
+    /// Nil unless this member manages a CA; set before the peer ports open.
+    var joinService: JoinService?
     var joinerCount: UInt64 = 0
     private var isStopping = false
     private var isRemoved = false
@@ -105,6 +107,11 @@ final class PeerNetwork: @unchecked Sendable {
             identity: identity, tls: tls, group: group, handler: self, limits: limits
         ) { [weak self] event in self?.report(event) }
         settings.clientRelay = callers
+        if let joinService {
+            settings.join = { [weak self] request, address, respond in
+                if let self { joinService.handle(request, from: address, on: self, respond) }
+            }
+        }
         settings.resolver = ServiceEndpoints.peerResolver
         return settings
     }
@@ -459,6 +466,8 @@ extension PeerNetwork: PeerHandler {
         case (.bootstrap, .bootstrapRequest):
             let request = try BootstrapRequest(decoding: bytes)
             sendResponse(connection, directory.respond(to: request, by: ownIdentity)?.encoded())
+        case (.bootstrap, .caKeysRequest):
+            sendResponse(connection, joinService?.keys(for: connection.certificate))
         case (.bootstrap, .replaceRequest): try replace(connection, bytes)
         case (.bootstrap, .migrationRequest): try respondToMigration(bytes, connection)
         case (.bootstrap, .some(let kind)): try handleBootstrapRequest(kind, bytes, connection)

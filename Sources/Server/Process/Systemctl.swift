@@ -1,4 +1,4 @@
-// Systemctl.swift: runs a read-only query of systemctl.
+// Systemctl.swift: runs systemctl.
 // Belongs here: starting, reading and reaping it. Never here: what its output means (UnitProperties.swift).
 // Any user may query systemd, but only root can without the D-Bus system bus.
 
@@ -12,6 +12,20 @@ package enum Systemctl {
 
     /// The standard output, whatever the exit status; nil if there is none, or it did not end in time.
     package static func output(_ arguments: [String]) -> String? {
+        run("exec systemctl \"$@\" >&0 </dev/null 2>/dev/null", arguments, timeoutNanoseconds)
+    }
+
+    /// Changes the state of a unit; returns why that failed, or nil.
+    package static func failure(of arguments: [String]) -> String? {
+        let script = "exec >&0 2>&1 </dev/null; systemctl --quiet \"$@\" && echo succeeded"
+        // systemd kills a service that has not stopped after 90 s.
+        let text = run(script, arguments, 24 * timeoutNanoseconds) ?? "it did not end in time"
+        return text.hasSuffix("succeeded\n") ? nil : text
+    }
+
+    private static func run(_ script: String, _ arguments: [String], _ nanoseconds: UInt64)
+        -> String?
+    {
         let shell = process_open_executable("/bin/sh")
         guard shell >= 0 else { return nil }
         defer { close(shell) }
@@ -20,7 +34,6 @@ package enum Systemctl {
         guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { return nil }
         defer { close(ends[0]) }
         // The child inherits the socket as descriptor 0. It gets none of this process's variables, such as secrets.
-        let script = "exec systemctl \"$@\" >&0 </dev/null 2>/dev/null"
         let (words, variables): ([String], [String]) = (
             ["sh", "-c", script, "sh"] + arguments, ["PATH=/usr/bin:/bin", "LC_ALL=C"]
         )
@@ -30,15 +43,14 @@ package enum Systemctl {
         let pid = process_spawn(shell, ends[1], line, environment)
         close(ends[1])
         guard pid > 0 else { return nil }
-        let bytes = read(ends[0])
+        let bytes = read(ends[0], until: MonotonicClock.nanoseconds + nanoseconds)
         kill(pid, SIGKILL)
         while waitpid(pid, nil, 0) < 0, errno == EINTR {}
         return bytes.isEmpty ? nil : String(decoding: bytes, as: UTF8.self)
     }
 
     /// Reads until EOF; empty after a timeout or too much output.
-    private static func read(_ descriptor: Int32) -> [UInt8] {
-        let deadline = MonotonicClock.nanoseconds + timeoutNanoseconds
+    private static func read(_ descriptor: Int32, until deadline: UInt64) -> [UInt8] {
         var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))
         while MonotonicClock.nanoseconds < deadline, bytes.count <= outputBytesMax {
             var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)

@@ -30,6 +30,7 @@ struct StartPreparation {
     /// - Parameter loops: serve liveness probes meanwhile.
     func run(loops: NodeLoops) throws(NodeError) -> (DataDirectory, Configuration) {
         var configuration = given
+        CAKeeper.renewAtStart(configuration, logger)
         loops.openProbePortsEarly(configuration, logger: logger)
         let opened = try open()
         let directory = opened.directory

@@ -29,7 +29,7 @@ package final class RequestRouter {
         queries.handlers, ClusterService(context, replicaClient, auth, pacer).handlers,
         MaintenanceService(context, replicaClient, auth, reads).handlers,
         HealthService(replicaClient, context.status).handlers,
-        CoordinationService(self).handlers,
+        CoordinationService(self).handlers, CAService(context, replicaClient).handlers,
         HistoryService(context, replicaClient, auth, pacer).handlers,
     ])
     package private(set) lazy var v2 = V2Watches(router: self)
@@ -122,6 +122,7 @@ package final class RequestRouter {
         if context.status.published.access == .incomplete, Self.keyReads.contains(method) {
             throw CallFailure(.standbyIncomplete)
         }
+        if context.signer != nil { try CAService.checkAdministrator(call, method) }
         if !auth.isAnonymous(method), try auth.isEnabled() {
             guard try admit(call, method, message, mayWait: mayWait) else { return }
         }

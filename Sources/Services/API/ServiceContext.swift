@@ -24,6 +24,8 @@ package final class ServiceContext {
     package var reporter: ((@escaping ([UInt8]) -> Void) -> Void)?
     /// Builds an encoded `MemberBundle`; nil if bundles are unsupported.
     package var bundle: (() -> [UInt8])?
+    /// Nil unless this member manages a CA.
+    package var signer: (any CASigner)?
     /// Nil unless this member is configured as a standby.
     package var relay: RelaySender?
     /// The cluster ID as text, which every API v2 response carries.

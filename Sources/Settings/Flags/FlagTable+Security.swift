@@ -111,6 +111,12 @@ extension FlagTable {
             "peer-auto-tls", key: "peer-transport-security.auto-tls", default: "false", .security,
             .boolean(\.peerTLS.autoTLS),
             "Generate a self-signed certificate for peer connections. Peers are then not verified."),
+        Flag(
+            "martlet-ca-dir", default: "", .security, .text(\.caDirectory),
+            """
+            Folder with the key of a managed CA, with which the member renews its certificates and admits hosts \
+            that have a token. "martlet cluster create", "martlet join" and "martlet ca adopt" set it.
+            """),
     ]
 
     private static func peer(

@@ -57,6 +57,8 @@ public struct MetaTable {
         case clockJumps = "clock_jumps"
         /// Where the continuous backup is written, and what operators have asked it to do; encoded by the server.
         case archive
+        /// The certificates, hosts, clients and token digests of a managed CA, without any key; encoded by the server.
+        case managedCA = "managed_ca"
         /// The phase and the source of a standby; encoded by the server, and absent in an ordinary cluster.
         case standby
         /// Replaces `incarnation` as the origin of the timeline's ID, once a standby has started a new timeline.

@@ -90,6 +90,8 @@ public struct ListenerConfiguration: Sendable {
     public var acceptsPlainText = false
     /// The file permissions of a Unix socket; nil leaves them to the umask.
     public var socketMode: UInt32?
+    /// Where the certificates of clients are recorded; nil for nowhere.
+    package var clientCertificates: ClientCertificates?
 
     /// Creates a listener configuration.
     public init(

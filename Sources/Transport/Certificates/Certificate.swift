@@ -30,6 +30,12 @@ package final class Certificate: Sendable {
         return found
     }
 
+    /// All certificates in a PEM text.
+    package static func all(pem: String) -> [Certificate] {
+        OpenSSLText.objects(in: pem) { PEM_read_bio_X509($0, nil, nil, nil) }.map(
+            Certificate.init(owning:))
+    }
+
     package static func first(in path: String) throws(TransportError) -> Certificate {
         try all(in: path)[0]
     }
@@ -68,6 +74,9 @@ package final class Certificate: Sendable {
         return String(digest.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }, radix: 16)
     }
 
+    /// See `PublicKey.pin`.
+    package var pin: String { PublicKey.pin(of: X509_get0_pubkey(handle)) }
+
     /// Whether the key usages allow a TLS server to present the certificate.
     package var isForServers: Bool { X509_check_purpose(handle, X509_PURPOSE_SSL_SERVER, 0) == 1 }
 
@@ -95,6 +104,22 @@ package final class Certificate: Sendable {
 }
 
 enum OpenSSLText {
+    /// Calls `read` on a memory BIO with `text` until it returns nil.
+    static func objects(in text: String, _ read: (OpaquePointer) -> OpaquePointer?)
+        -> [OpaquePointer]
+    {
+        defer { ERR_clear_error() }
+        return Array(text.utf8).withUnsafeBytes { bytes in
+            guard !bytes.isEmpty,
+                let memory = BIO_new_mem_buf(bytes.baseAddress, Int32(clamping: bytes.count))
+            else { return [] }
+            defer { BIO_free(memory) }
+            var found: [OpaquePointer] = []
+            while let next = read(memory) { found.append(next) }
+            return found
+        }
+    }
+
     /// Returns the text that `write` prints to a memory BIO; empty on failure.
     static func of(_ write: (OpaquePointer) -> Int32) -> String {
         guard let memory = BIO_new(BIO_s_mem()) else { return "" }

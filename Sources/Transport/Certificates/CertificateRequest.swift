@@ -3,6 +3,7 @@
 // Source: RFC 5280.
 
 import COpenSSL
+import Glibc
 
 /// The parameters of a certificate to be issued.
 package struct CertificateRequest {
@@ -17,40 +18,55 @@ package struct CertificateRequest {
 
     private let commonName: String
     private let purpose: Purpose
-    private let days: Int
-    private let backdatedSeconds: Int
+    /// In seconds since 1970.
+    private let notBefore: Int64
+    private let notAfter: Int64
 
     /// - Parameters:
     ///   - commonName: empty to omit the name, so that the certificate authenticates no user.
     ///   - backdatedSeconds: how long before now the validity starts, to tolerate clock skew.
     package init(commonName: String, purpose: Purpose, days: Int, backdatedSeconds: Int) {
+        let now = Int64(time(nil))
+        self.init(
+            commonName: commonName, purpose: purpose, notBefore: now - Int64(backdatedSeconds),
+            notAfter: now + Int64(days) * 86_400)
+    }
+
+    package init(commonName: String, purpose: Purpose, notBefore: Int64, notAfter: Int64) {
         (self.commonName, self.purpose) = (commonName, purpose)
-        (self.days, self.backdatedSeconds) = (days, backdatedSeconds)
+        (self.notBefore, self.notAfter) = (notBefore, notAfter)
     }
 
     /// Issues a certificate for `key`, signed by `ca`, or self-signed if `ca` is nil.
     package func issue(
         for key: PrivateKey, by ca: (certificate: Certificate, key: PrivateKey)? = nil
     ) throws(TransportError) -> Certificate {
+        try issue(for: key.publicKey, issuer: ca?.certificate, signedWith: ca?.key ?? key)
+    }
+
+    /// - Parameter ca: the certificate of `signer`; nil if that is the subject's own key.
+    package func issue(for key: PublicKey, issuer ca: Certificate?, signedWith signer: PrivateKey)
+        throws(TransportError) -> Certificate
+    {
         ERR_clear_error()
         guard let created = X509_new() else { throw .tlsSetting("out of memory") }
         let certificate = Certificate(owning: created)
-        let issuer = ca?.certificate.handle ?? created
+        let issuer = ca?.handle ?? created
         let subject = X509_get_subject_name(created)
         let names = [("O", "martlet"), ("CN", commonName)].filter { !$0.1.isEmpty }
         let succeeded =
             X509_set_version(created, 2) == 1
             && ASN1_INTEGER_set_uint64(X509_get_serialNumber(created), .random(in: 1..<1 << 63))
                 == 1
-            && X509_gmtime_adj(X509_getm_notBefore(created), -backdatedSeconds) != nil
-            && X509_time_adj_ex(X509_getm_notAfter(created), Int32(clamping: days), 0, nil) != nil
+            && ASN1_TIME_set(X509_getm_notBefore(created), time_t(notBefore)) != nil
+            && ASN1_TIME_set(X509_getm_notAfter(created), time_t(notAfter)) != nil
             && X509_set_pubkey(created, key.handle) == 1
             && names.allSatisfy {
                 X509_NAME_add_entry_by_txt(subject, $0.0, MBSTRING_UTF8, $0.1, -1, -1, 0) == 1
             }
             && X509_set_issuer_name(created, X509_get_subject_name(issuer)) == 1
             && extensions.allSatisfy { Self.add($0.0, $0.1, to: created, issuer: issuer) }
-            && X509_sign(created, (ca?.key ?? key).handle, EVP_sha256()) > 0
+            && X509_sign(created, signer.handle, EVP_sha256()) > 0
         guard succeeded else {
             throw .tlsSetting("cannot issue a certificate: \(OpenSSLErrors.take())")
         }

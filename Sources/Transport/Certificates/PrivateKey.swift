@@ -31,6 +31,14 @@ package final class PrivateKey {
         handle = key
     }
 
+    private init(owning handle: OpaquePointer) { self.handle = handle }
+
+    /// All keys in a PEM text.
+    package static func all(pem: String) -> [PrivateKey] {
+        OpenSSLText.objects(in: pem) { PEM_read_bio_PrivateKey($0, nil, { _, _, _, _ in 0 }, nil) }
+            .map(PrivateKey.init(owning:))
+    }
+
     deinit { EVP_PKEY_free(handle) }
 
     /// The key in PEM form, unencrypted.

@@ -146,6 +146,14 @@ final class ClientSocket {
         ssl.flatMap { SSL_get1_peer_certificate($0) }.map(Certificate.init(owning:))
     }
 
+    /// All certificates that the server presented, beginning with its own.
+    var serverChain: [Certificate] {
+        CertificateStore.elements(of: ssl.flatMap { SSL_get_peer_cert_chain($0) }).map {
+            X509_up_ref($0)
+            return Certificate(owning: $0)
+        }
+    }
+
     // MARK: connecting
 
     private static func dial(_ target: ClientTarget) throws(ClientError) -> Int32 {

@@ -74,12 +74,14 @@ struct Acceptor: Sendable {
     private func handler(
         of tls: TLSContextSource, _ loop: LoopContext, _ address: String
     ) -> TLSHandler {
-        TLSHandler(
+        let handler = TLSHandler(
             role: .accepting, buffers: loop.tlsBuffers,
             context: tls.current(at: loop.nowNanoseconds), peer: address,
             timeoutNanoseconds: configuration.limits.handshakeTimeoutNanoseconds,
             report: { loop.reportFailure($0) },
             inspect: { TLSInspection(fault: tls.rules.fault(of: $0)) })
+        handler.clientCertificates = configuration.clientCertificates
+        return handler
     }
 }
 

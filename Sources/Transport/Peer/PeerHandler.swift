@@ -51,6 +51,8 @@ public struct PeerSettings: Sendable {
     public var handler: any PeerHandler
     /// The relay for clients that connect to the peer port; nil refuses them.
     public var clientRelay: PeerClientRelay?
+    /// Serves hosts that present a token; nil refuses them.
+    package var join: JoinWire.Handler?
     /// The size limits and timeouts.
     public var limits: PeerLimits
     /// Receives events for the log; called on event loops.

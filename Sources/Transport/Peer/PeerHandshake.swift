@@ -2,6 +2,7 @@
 // Belongs here: waiting for TLS and for the hello, the timeout, and starting the PeerSession.
 // Never here: who may connect (PeerAcceptingNegotiator.swift, PeerDialingNegotiator.swift).
 // Each handshake has exactly one outcome: the connection is opened, refused, relayed as a client, or fails.
+// A host that presents a token never gets beyond the handshake.
 
 import Calls
 import NIOCore
@@ -46,6 +47,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     private var waitsForTLS: Bool
     private var received = ByteBuffer()
     private var timeout: Scheduled<Void>?
+    private var join: JoinExchange?
     private var isStarted = false
     private var isFinished = false
 
@@ -94,6 +96,14 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
             return
         }
         waitsForTLS = false
+        if event.applicationProtocol == "\(JoinWire.applicationProtocol)", !negotiator.isDialed {
+            guard let handler = settings.join else {
+                finish()
+                return context.close(promise: nil)
+            }
+            join = JoinExchange(handler)
+            return
+        }
         // This is probably a client; `channelRead` relays it once the HTTP/2 preface arrives.
         if event.applicationProtocol == "h2", event.inspection.fault == nil,
             negotiator.clientRelay != nil
@@ -112,6 +122,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var bytes = unwrapInboundIn(data)
         guard !isFinished else { return }
+        if let join { return join.read(bytes, on: context.channel) }
         received.writeBuffer(&bytes)
         if let clientRelay = negotiator.clientRelay, PeerClientRelay.isHTTP2Preface(received) {
             return connect(context, to: clientRelay)
@@ -176,7 +187,9 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     /// Fails an unfinished handshake because the channel has closed.
     func end() {
         guard !isFinished else { return }
-        negotiator.failed(closeReason.failure ?? ConnectionFailure(.scheme, closedText))
+        if join == nil {
+            negotiator.failed(closeReason.failure ?? ConnectionFailure(.scheme, closedText))
+        }
         finish()
     }
 

@@ -35,6 +35,8 @@ public struct PeerTLSConfiguration: Sendable {
     ///
     /// A dialer then does not check it against the peer's host name, and clients may present it on the peer port.
     public var isShared: Bool
+    /// Whether a host without a certificate may connect to present a token.
+    package var acceptsJoins = false
     /// The minimum TLS version.
     public var minimumVersion: TLSVersion
     /// The maximum TLS version; nil allows the newest that OpenSSL supports.
@@ -136,9 +138,10 @@ public final class PeerTLS: Sendable {
             }
         }
         self.configuration = configuration
+        let purpose: TLSPurpose = configuration.acceptsJoins ? .peerAcceptingJoins : .peerAccepting
         acceptingSource = try TLSContextSource(
             configuration.accepting,
-            purpose: configuration.isShared ? .peerAcceptingClients : .peerAccepting,
+            purpose: configuration.isShared ? .peerAcceptingClients : purpose,
             report: reportReload)
         dialingSource = try TLSContextSource(
             configuration.dialing, purpose: .peerDialing, report: reportReload)

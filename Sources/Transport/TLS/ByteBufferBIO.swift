@@ -49,7 +49,7 @@ enum ByteBufferBIO {
     }
 
     @inline(__always)
-    private static func with<Result>(_ bio: OpaquePointer?, _ body: (TLSHandler) -> Result)
+    static func with<Result>(_ bio: OpaquePointer?, _ body: (TLSHandler) -> Result)
         -> Result
     {
         guard let owner = BIO_get_data(bio) else { preconditionFailure("a BIO lost its owner") }

@@ -104,7 +104,8 @@ enum ChainRules {
 
     static let clientVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = {
         isGood, context in
-        isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_CLIENT)
+        if isGood == 0 { TLSHandler.noteExpiry(context) }
+        return isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_CLIENT)
             || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_CLIENT) ? 1 : 0
     }
 

@@ -16,6 +16,9 @@ public final class PeerCertificate: Sendable {
 
     deinit { X509_free(certificate) }
 
+    /// See `PublicKey.pin`.
+    package var pin: String { PublicKey.pin(of: X509_get0_pubkey(certificate)) }
+
     /// Whether the certificate is valid for this host name or IP address.
     public func isFor(_ host: String) -> Bool { CertificateRules.matches(host, certificate) }
 }

@@ -12,6 +12,8 @@ enum TLSPurpose {
     case peerAccepting
     /// Inbound peer connections, and clients that present a member's certificate on the peer port.
     case peerAcceptingClients
+    /// Inbound peer connections, and hosts without a certificate that present a token.
+    case peerAcceptingJoins
     /// Outbound peer connections.
     case peerDialing
 }
@@ -261,6 +263,18 @@ final class TLSContext: @unchecked Sendable {
                     TLSContext.selectProtocol(
                         [PeerWire.applicationProtocol, "h2"], chosen, chosenCount, offered,
                         offeredCount)
+                }, nil)
+        case .peerAcceptingJoins:
+            SSL_CTX_set_alpn_select_cb(
+                pointer,
+                { ssl, chosen, chosenCount, offered, offeredCount, _ in
+                    let peer = TLSContext.selectProtocol(
+                        [PeerWire.applicationProtocol], chosen, chosenCount, offered, offeredCount)
+                    guard peer != SSL_TLSEXT_ERR_OK else { return peer }
+                    // The handshake now either fails, or ends with a protocol that only `JoinExchange` serves.
+                    SSL_set_verify(ssl, SSL_VERIFY_NONE, nil)
+                    return TLSContext.selectProtocol(
+                        [JoinWire.applicationProtocol], chosen, chosenCount, offered, offeredCount)
                 }, nil)
         case .peerDialing:
             let name = PeerWire.applicationProtocol

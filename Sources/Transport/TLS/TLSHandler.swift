@@ -56,6 +56,9 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
     private let inspect: (OpaquePointer) -> TLSInspection
     private var hasReceived = false
     private var lending = BufferLending()
+    /// Where the client's certificate is recorded; nil for nowhere.
+    var clientCertificates: ClientCertificates?
+    private var recorded: ClientCertificates.Entry?
 
     /// Records that OpenSSL has not read yet.
     var received = ByteBuffer()
@@ -205,6 +208,11 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             state = .open
             timeout?.cancel()
             timeout = nil
+            if let clientCertificates, let certificate = SSL_get0_peer_certificate(ssl) {
+                let entry = ClientCertificates.Entry(certificate, from: peer)
+                clientCertificates.note(entry, isRefused: false)
+                recorded = entry
+            }
             flushRecords(context)
             context.fireUserInboundEventTriggered(
                 TLSHandshakeEvent(
@@ -354,10 +362,26 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         timeout = nil
         promise?.fail(ChannelError.ioOnClosedChannel)
         promise = nil
+        if let entry = recorded.take() { clientCertificates?.closed(entry) }
         if let ssl { SSL_free(ssl) }
         ssl = nil
         received = ByteBuffer()
         records = ByteBuffer()
+    }
+
+    /// Records a client's certificate if its verification is failing because it has expired.
+    ///
+    /// OpenSSL checks a certificate's dates after the signatures of its whole chain.
+    static func noteExpiry(_ store: OpaquePointer?) {
+        guard X509_STORE_CTX_get_error(store) == X509_V_ERR_CERT_HAS_EXPIRED,
+            X509_STORE_CTX_get_error_depth(store) == 0,
+            let certificate = X509_STORE_CTX_get0_cert(store),
+            let ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx())
+        else { return }
+        ByteBufferBIO.with(SSL_get_rbio(OpaquePointer(ssl))) {
+            $0.clientCertificates?.note(
+                ClientCertificates.Entry(certificate, from: $0.peer), isRefused: true)
+        }
     }
 
     // MARK: Called by the BIO

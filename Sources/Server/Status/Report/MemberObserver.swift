@@ -173,6 +173,8 @@ final class MemberObserver: Sendable {
         report.memoryLimitBytes = Int64(memory?.budget.limitBytes ?? 0)
         for (shortage, limit) in memory?.shortages.recent ?? [] { report.add(shortage, at: limit) }
         report.space = space.report
+        report.ca = metrics.certificates.ca.withLock { $0 }
+        report.expiringClients = metrics.certificates.expiringClients
         report.restart = restartChecker.request()
         report.quotas = metrics.quotas.report
         report.standby = metrics.standby.report

@@ -1,0 +1,198 @@
+// ApplicationCommands.swift: `martlet ca issue`, `renew` and `withdraw`: the certificates of applications.
+// Belongs here: their flags, and an application's folder. Never here: signing (CAKeeper+Requests.swift).
+// The folder has the same files as that of a client from `martlet init`. Its key never leaves it, and never changes.
+
+internal import Etcd
+internal import Formatting
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Server
+internal import Settings
+internal import Transport
+
+enum ApplicationCommands {
+    static let all = [issue, renew, withdraw]
+
+    private static let issue = Command(
+        words: ["ca", "issue"],
+        spec: CommandSpec(
+            usage: "ca issue NAME --out DIR", purpose: "write the certificate of an application",
+            summary: """
+                Writes a folder with a client certificate from the cluster's managed CA, its key, and the variables for
+                etcdctl. Copy it to the application's hosts, and run "martlet ca renew" there every day. If
+                authentication is enabled, the application is the user NAME. Otherwise it may read and write all keys.
+                """,
+            fileCount: 1,
+            flags: [
+                CommandFlag("out", default: "", "Directory to create."),
+                CommandFlag(
+                    "ttl", default: "365d", "How long this certificate and each renewed one lasts."),
+                CommandFlag(
+                    "prefix", default: "",
+                    "Also create the user NAME, who may use only the keys with this prefix. Needs authentication."
+                ),
+            ] + EndpointFlags.all),
+        run: issueOne)
+
+    private static func issueOne(_ flags: CommandFlags) throws(CommandError) {
+        let (name, prefix, folder) = (
+            flags.files[0], flags.text("prefix"), ClusterFolder(flags.text("out"))
+        )
+        let seconds = try flags.seconds("ttl", in: 60...10 * ManagedCA.lifetimeSeconds)
+        guard !folder.path.isEmpty else { throw .usage("usage: martlet ca issue NAME --out DIR") }
+        guard !flags.isGiven("prefix") || !prefix.isEmpty else { throw .usage("--prefix is empty") }
+        // A name that is recorded without its folder would have to be withdrawn first.
+        guard access(folder.path, F_OK) != 0 else {
+            throw .refused("\(folder.path) exists: choose another --out")
+        }
+        guard access(DataDirectory.parent(of: folder.path), W_OK) == 0 else {
+            throw .refused("cannot create \(folder.path): \(String(cString: strerror(errno)))")
+        }
+        let key = try refusingOnError { try PrivateKey() }
+        let proof = Bytes(try refusingOnError { try key.signingRequest() })
+        let response = try CAClient(flags).call(.issue) {
+            ($0.name, $0.seconds, $0.signingRequest, $0.prefix) = (
+                name, seconds, proof, Bytes(prefix)
+            )
+        }
+        try folder.createFolder(
+            folder.path, mode: 0o755,
+            [
+                "ca.pem": response.record.authorities.map(\.pem).joined(), "client.key": key.pem,
+                "client.pem": response.certificate,
+                "env": ClusterFolder.clientVariables(
+                    in: folder.path, endpoints: endpoints(of: response)),
+            ])
+        let path = folder.path.shellWord
+        let rights =
+            prefix.isEmpty
+            ? "It may use all keys while authentication is off. Otherwise it needs a user \(name) with a role."
+            : RowText.line(
+                "The user and the role \(name) allow it only the keys with the prefix \(prefix).")
+        Console.printLine(
+            """
+            Wrote \(path) for \(name), valid until \(expiry(of: response)). To use it, run: . \(path)/env
+            \(rights)
+            On the application's host, run this every day: martlet ca renew \(path)
+            """)
+    }
+
+    private static func endpoints(of response: CAResponse) -> [EndpointURL] {
+        response.members.compactMap { $0.clientURLs.first.flatMap(EndpointURL.init(valid:)) }
+            .sorted { $0.description < $1.description }
+    }
+
+    private static func expiry(of response: CAResponse) -> String {
+        Units.time(seconds: Certificate.all(pem: response.certificate).first?.notAfter ?? 0)
+    }
+
+    private static let renew = Command(
+        words: ["ca", "renew"],
+        spec: CommandSpec(
+            usage: "ca renew DIR", purpose: "renew an application's certificate, on its host",
+            summary: """
+                Renews the certificate in a folder from "martlet ca issue", and updates its CAs and its list of members.
+                It needs only that folder, keeps the key, and changes nothing if it fails. Run it from a daily timer.
+                The administrator can end this with "martlet ca withdraw".
+                """,
+            fileCount: 1,
+            flags: [
+                CommandFlag(
+                    "endpoints", default: "",
+                    "Client URLs of members, after a move. The members then replace those in DIR/env."
+                )
+            ]),
+        run: renewOne)
+
+    private static func renewOne(_ flags: CommandFlags) throws(CommandError) {
+        var result = try renewOnce(flags)
+        // A rotation waits until the cluster hears that the files of the new CA are stored.
+        if result.hasNewCA { result = try renewOnce(flags) }
+        Console.printLine(
+            "Renewed the certificate of \(result.name) until \(expiry(of: result.response)).")
+        if result.response.record.authorities.count > 1 {
+            Console.printLine(
+                "The CA is being rotated: restart the application, unless it reloads ca.pem.")
+        }
+    }
+
+    private static func renewOnce(_ flags: CommandFlags) throws(CommandError)
+        -> (name: String, response: CAResponse, hasNewCA: Bool)
+    {
+        let folder = ClusterFolder(flags.files[0])
+        var tls = ClientTLS()
+        (tls.trustedCAFile, tls.certificateFile, tls.keyFile) = (
+            "\(folder.path)/ca.pem", "\(folder.path)/client.pem", "\(folder.path)/client.key"
+        )
+        let old = try refusingOnError { try Certificate.first(in: tls.certificateFile) }
+        let key = try refusingOnError { try PrivateKey(in: tls.keyFile) }
+        let name = RowText.line(old.commonName)
+        guard old.notAfter > WallClock.secondsSince1970 else {
+            throw .refused(
+                "the certificate expired on \(Units.time(seconds: old.notAfter)), unless this host's clock is "
+                    + "wrong. On a member, run \"martlet ca withdraw \(name)\" and "
+                    + "\"martlet ca issue \(name) --out DIR\""
+            )
+        }
+        guard access(folder.path, W_OK) == 0 else {
+            throw .refused("cannot write to \(folder.path): \(String(cString: strerror(errno)))")
+        }
+        let (file, variable) = ("\(folder.path)/env", "ETCDCTL_ENDPOINTS")
+        let text =
+            InputFile.isFile(file)
+            ? try refusingOnError { try EnvironmentFile.read(file).text } : ""
+        let listed = EnvironmentFile.variables(in: text)[variable] ?? ""
+        let proof = Bytes(try refusingOnError { try key.signingRequest() })
+        let client = CAClient(
+            try EndpointFlags(
+                tls, endpoints: flags.isGiven("endpoints") ? flags.text("endpoints") : listed))
+        let issuer = readableCertificates(in: tls.trustedCAFile).first(where: old.isSigned)
+        let response = try client.call(.renew) {
+            ($0.name, $0.signingRequest, $0.client.stored) = (
+                old.commonName, proof, issuer?.pin ?? ""
+            )
+        }
+        guard let new = Certificate.all(pem: response.certificate).first, new.belongs(to: key),
+            new.notBefore <= WallClock.secondsSince1970, new.notAfter > WallClock.secondsSince1970
+        else {
+            throw .refused(
+                "the new certificate is not valid now, so the old one stays: "
+                    + "compare this host's clock with the members'"
+            )
+        }
+        try folder.write(tls.trustedCAFile, response.record.authorities.map(\.pem).joined())
+        try folder.write(tls.certificateFile, new.pem)
+        // A list without any member is the operator's own, such as a load balancer.
+        let urls = endpoints(of: response)
+        if flags.isGiven("endpoints")
+            || MemberSeeds.words(of: listed).contains(where: urls.map(\.description).contains),
+            let updated = EnvironmentFile.setting(
+                variable, to: ClusterFolder.endpoints(urls), in: text), updated != text
+        {
+            try folder.write(file, updated)
+        }
+        return (name, response, issuer.map(new.isSigned) != true)
+    }
+
+    private static let withdraw = Command(
+        words: ["ca", "withdraw"],
+        spec: CommandSpec(
+            usage: "ca withdraw NAME", purpose: "stop an application from renewing its certificate",
+            summary: """
+                Refuses further renewals of an application's certificate, and frees its name. The certificate works
+                until it expires. To lock it out now, delete its user, or rotate the CA.
+                """,
+            fileCount: 1, flags: EndpointFlags.all),
+        run: withdrawOne)
+
+    private static func withdrawOne(_ flags: CommandFlags) throws(CommandError) {
+        _ = try CAClient(flags).call(.withdraw) { $0.name = flags.files[0] }
+        Console.printLine(
+            """
+            \(RowText.line(flags.files[0])) can no longer renew its certificate, which works until it expires.
+            To lock it out now, delete its user if authentication is on, or run "martlet ca rotate".
+            """)
+    }
+}

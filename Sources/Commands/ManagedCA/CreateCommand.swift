@@ -1,0 +1,207 @@
+// CreateCommand.swift: `martlet cluster create`: makes this host's node the first member of a secure cluster.
+// Belongs here: its flags, and the order of its steps. Never here: paths and systemd (ManagedHost.swift).
+// The settings are written once everything that they name exists. Before that, the node starts as it did; afterward, a
+// repeated command only has to finish. A member with those settings and no data waits, and never serves an empty store.
+
+internal import Diagnostics
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Server
+internal import Settings
+internal import Storage
+internal import Transport
+
+enum CreateCommand {
+    static let command = Command(
+        words: ["cluster", "create"],
+        spec: CommandSpec(
+            usage: "cluster create", purpose: "make this host the first member of a secure cluster",
+            summary: """
+                Turns the single node on this host, with its data, into the first member of a cluster with mutual TLS,
+                and prints the command for the other hosts. The cluster holds its own CA, and renews its members'
+                certificates. Without a systemd service, it writes the files and says how to start the member. After
+                an interruption, run it again.
+                """,
+            fileCount: 0,
+            flags: ManagedHost.flags + [
+                CommandFlag(
+                    "data-dir", default: "", "Data directory of the node, if no settings name it."),
+                CommandFlag("yes", default: "false", "Do not ask for confirmation."),
+            ]),
+        run: run)
+
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
+        let (host, deadline) = (try ManagedHost(flags), try flags.deadline(after: "wait"))
+        if try host.isManaged() { try host.checkUnchanged(flags) } else { try convert(host, flags) }
+        try finishMove(on: host)
+        guard try host.start() else {
+            return Console.printLine(
+                "Then \"martlet token create\" prints the command for another host.")
+        }
+        let start = try MemberStart(host)
+        let survey = try start.wait(until: deadline).survey
+        let urls = start.endpoints.urls.map(\.description).joined(separator: ",")
+        Console.printLine("This host serves clients at \(urls).")
+        try TokenCommands.invite(
+            Int64(max(1, 3 - survey.members.count)), seconds: TokenCommands.defaultSeconds,
+            by: CAClient(start.endpoints))
+    }
+
+    private static func convert(_ host: ManagedHost, _ flags: CommandFlags) throws(CommandError) {
+        var (node, configuration) = try host.member()
+        if flags.isGiven("data-dir") {
+            configuration.dataDirectory = InputFile.absolute(flags.text("data-dir"))
+            guard try StoppedStore.exists(in: configuration.dataDirectory) else {
+                throw .refused("--data-dir: \(configuration.dataDirectory) has no Martlet store")
+            }
+        }
+        let old = node.path(configuration.dataDirectory)
+        let plan = try host.plan(flags, name: configuration.name, detected: HostAddresses.reachable)
+        let hosts = plan.hosts + (try InitCommand.hosts(flags))
+        guard WallClock.secondsSince1970 >= ManagedCA.earliestPlausibleTime else {
+            throw .refused("the clock of this host is years behind: set it, and try again")
+        }
+        let hasStore = try StoppedStore.exists(in: old)
+        let target = hasStore && !isMovable(old, configuration, on: host) ? old : host.dataDirectory
+        try checkUnused(host, unless: old)
+        let settings = try host.settings(of: plan, changes: [("data-dir", target)])
+        try host.checkPorts(of: plan, besides: configuration)
+        if !hasStore,
+            let refusal = EmptyStoreGuard.refusal(configuration, environment: node.environment)
+        {
+            throw .refused(refusal)
+        }
+        let data =
+            hasStore ? "takes over the data in \(old)" : "starts empty, because \(old) has no store"
+        try confirm(plan, settings, data: data, on: host, flags) {
+            // The package's node always has a store, unless its disk is not mounted.
+            guard hasStore else { return host.hasService }
+            // A node with users does not tell an anonymous client whether it has keys.
+            guard
+                case .success(let store) = Result(catching: {
+                    try LocalStore(of: node, configuration)
+                })
+            else {
+                return true
+            }
+            return store?.hasKeys == true
+        }
+        try host.whileStopped { () throws(CommandError) in
+            let store = try LocalStore(of: node, configuration)
+            guard store?.memberCount ?? 1 == 1 else {
+                throw .refused("\(old) is the data of a member of a cluster, not of a single node")
+            }
+            guard
+                store?.cas.allSatisfy(try host.folder.record().authorities.map(\.pin).contains)
+                    != false
+            else {
+                throw .refused(
+                    "\(old) has had a CA that \(host.folder.path) lacks. Put that folder back, or stop the node and "
+                        + "run \"martlet recover --data-dir=\(old.shellWord)\" to start with a new CA"
+                )
+            }
+            // Opening it fails while a node runs that no service has started.
+            if hasStore {
+                _ = try StoppedStore(old, writes: false, logFolder: configuration.logFolder)
+            }
+            let ca = try createCA(for: plan, in: host.folder)
+            try host.folder.renew(name: plan.name, hosts: hosts)
+            if !hasStore { try LocalStore.bootstrap(plan, in: target, token: ca) }
+            try host.write(settings: settings)
+        }
+    }
+
+    private static func confirm(
+        _ plan: MemberPlan, _ settings: String, data: String, on host: ManagedHost,
+        _ flags: CommandFlags, asks: () -> Bool
+    ) throws(CommandError) {
+        let retention =
+            try host.member(with: settings).environment["ETCD_AUTO_COMPACTION_RETENTION"] ?? ""
+        Console.printLine(
+            """
+            \(plan.name) becomes the first member of a cluster with mutual TLS, and \(data).
+            Clients will need a certificate from "martlet ca issue", and the address \(plan.client).
+            Plain connections will be refused. History is compacted (ETCD_AUTO_COMPACTION_RETENTION=\(retention)).
+            """)
+        guard try flags.boolean("yes") || !asks() || Console.confirm("Continue?") else {
+            throw .refused("nothing was changed; --yes skips the question")
+        }
+    }
+
+    /// Refuses to start beside the remains of a member; an interrupted run leaves only an identity there.
+    private static func checkUnused(_ host: ManagedHost, unless old: String) throws(CommandError) {
+        let layout = try DataLayout(host.dataDirectory)
+        guard old != host.dataDirectory,
+            InputFile.isFile("\(layout.folder)/db") || layout.isUnmounted
+        else { return }
+        throw .refused(
+            "\(host.dataDirectory) has the data of a former member: move it away, or name it with --data-dir"
+        )
+    }
+
+    /// Returns the CA's pin; one that exists is kept, because clients may have its certificates.
+    private static func createCA(for plan: MemberPlan, in folder: CAFolder) throws(CommandError)
+        -> String
+    {
+        var record = try folder.record()
+        guard record.hosts.count <= 1 else {
+            throw .refused(
+                "\(folder.path) has the CA of a cluster with other members: move it away")
+        }
+        if record.isEmpty {
+            let ca = try ManagedCA()
+            try folder.add(keys: ca.key.pem, among: [ca.authority.pin])
+            (record.authorities, record.generation) = ([ca.authority], 1)
+        }
+        let pin = try folder.key(of: .member).publicKey.pin
+        // Timeline 0 says that this member has not served yet.
+        record.timeline = 0
+        record.hosts = [.with { ($0.name, $0.pin) = (plan.name, pin) }]
+        try folder.follow(record)
+        return record.authorities[0].pin
+    }
+
+    // MARK: the data directory
+
+    /// Whether the package's directory of a single node can be renamed to the one that the manual names for members.
+    private static func isMovable(
+        _ path: String, _ configuration: Configuration, on host: ManagedHost
+    ) -> Bool {
+        var (own, parent, target) = (stat(), stat(), stat())
+        guard path == "\(host.state)/default", configuration.walDirectory.isEmpty,
+            lstat(path, &own) == 0,
+            stat(host.state, &parent) == 0, own.st_mode & S_IFMT == S_IFDIR
+        else { return false }
+        let mounts = ProcessStatistics.text(of: "/proc/self/mountinfo")
+        let isMounted = [path, host.dataDirectory].contains { mounts.contains(" \($0) ") }
+        let isFree =
+            lstat(host.dataDirectory, &target) != 0
+            || target.st_mode & S_IFMT == S_IFDIR
+                && UnitProperties.expand("\(host.dataDirectory)/*") == ["\(host.dataDirectory)/*"]
+        return own.st_dev == parent.st_dev && !isMounted && isFree
+    }
+
+    /// Moves the node's store to where the settings expect it, if that has not happened yet.
+    private static func finishMove(on host: ManagedHost) throws(CommandError) {
+        let (member, configuration) = try host.member()
+        let (path, old) = (member.path(configuration.dataDirectory), "\(host.state)/default")
+        guard try !StoppedStore.exists(in: path) else { return }
+        // A member that has served has a copy of the record with a timeline. It must not get an older store.
+        guard path == host.dataDirectory, try StoppedStore.exists(in: old),
+            try host.folder.record().timeline == 0
+        else {
+            throw .refused(
+                "this host has the settings of a member, but no data in \(path). It rejoins its cluster when it is "
+                    + "started. For a new cluster, first move \(host.settingsFile) and \(host.folder.path) away"
+            )
+        }
+        try host.systemctl("stop")
+        // A start without data may have left a lock file in the target, which then takes the place of the source.
+        let disk = PosixDisk()
+        if !disk.exchange(old, path) { try refusingOnError { try disk.rename(old, to: path) } }
+        try refusingOnError { try disk.syncDirectory(host.state) }
+    }
+}

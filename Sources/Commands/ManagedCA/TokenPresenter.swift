@@ -1,0 +1,127 @@
+// TokenPresenter.swift: presents a token to the members that `martlet join` names.
+// Belongs here: reading the token, choosing a member, and retries. Never here: verifying it (JoinConnection.swift).
+// No message quotes the token, or an argument that may be one.
+
+internal import Calls
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Offline
+internal import Settings
+internal import Transport
+
+struct TokenPresenter {
+    let token: JoinToken
+    private let addresses: [(host: String, port: Int)]
+
+    /// How long a cluster may be without a leader, or too busy.
+    private static let retryNanoseconds: UInt64 = 45_000_000_000
+    private static let fileBytesMax = 4096
+
+    init(_ flags: CommandFlags) throws(CommandError) {
+        guard flags.isGiven("token") != flags.isGiven("token-file") else {
+            throw .usage(
+                "give either --token or --token-file; \"martlet token create\" on a member prints the command"
+            )
+        }
+        let text =
+            flags.isGiven("token") ? flags.text("token") : try Self.read(flags.text("token-file"))
+        guard let token = JoinToken(text) else {
+            throw .usage(
+                "the token is incomplete or mistyped: expected mlt1-, 32 digits, a dash and 64 digits"
+            )
+        }
+        guard case .success(let seeds) = Result(catching: { try MemberSeeds(flags.files[0]) }),
+            !seeds.hosts.isEmpty, !flags.files[0].contains(token.secret)
+        else {
+            throw .usage("HOST must be the address of a member, such as 10.0.0.1 or 10.0.0.1:2380")
+        }
+        self.token = token
+        addresses = seeds.hosts.map { ($0.host, $0.port ?? JoinCommand.defaultPeerPort) }
+    }
+
+    private static func read(_ path: String) throws(CommandError) -> String {
+        guard JoinToken(path) == nil else {
+            throw .usage("--token-file needs a file; use --token for the token itself")
+        }
+        let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
+        var (bytes, chunk) = ([UInt8](), [UInt8](repeating: 0, count: fileBytesMax))
+        while bytes.count <= fileBytesMax {
+            let count = descriptor < 0 ? -1 : Glibc.read(descriptor, &chunk, fileBytesMax)
+            guard count >= 0 else {
+                throw .refused("--token-file: \(path): \(String(cString: strerror(errno)))")
+            }
+            bytes += chunk[..<count]
+            // At a terminal, the line is all that comes.
+            if count == 0 || isatty(descriptor) == 1 { break }
+        }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+
+    /// Connects to the first member, beginning with the one at `start`, that has the token's CA.
+    func connect(from start: Int = 0) throws(CommandError) -> JoinConnection {
+        var reasons: [String] = []
+        for offset in addresses.indices {
+            let (host, port) = addresses[(start + offset) % addresses.count]
+            do throws(ClientError) {
+                return try JoinConnection(host: host, port: port, pin: token.pin)
+            } catch {
+                reasons.append(Self.explain(error, at: "port \(port) of \(host)"))
+            }
+        }
+        throw .refused(RowText.line(reasons.joined(separator: "; ")))
+    }
+
+    private static func explain(_ error: ClientError, at place: String) -> String {
+        switch error.fault {
+        case .refused, .timedOut:
+            "\(error). Check that its member runs, and that firewalls let this host reach \(place)"
+        case .untrustedCertificate:
+            "\(error), so the token was not sent. It is mistyped, is for another cluster, or is older than a "
+                + "rotation of the CA"
+        case .unknownName, .lookupTimedOut: "\(error)"
+        default: "\(place) is not the peer port of a member with a managed CA: \(error)"
+        }
+    }
+
+    /// Returns the response that has admitted this host, with the key that signs its certificates.
+    func present(_ plan: MemberPlan, key: PrivateKey, replacing name: String) throws(CommandError)
+        -> JoinResponse
+    {
+        var request = JoinRequest.with {
+            ($0.secret, $0.name, $0.peerURL, $0.replaces) = (
+                token.secret, plan.name, plan.peer.description, name
+            )
+        }
+        request.signingRequest = Bytes(try refusingOnError { try key.signingRequest() })
+        let deadline = MonotonicClock.nanoseconds + Self.retryNanoseconds
+        var (attempts, last) = (0, "")
+        while true {
+            let connection = try connect(from: attempts)
+            request.clock = WallClock.secondsSince1970
+            var isFinal = false
+            var reason = "the member has not loaded the CA's key yet"
+            do throws(ClientError) {
+                let response: JoinResponse = try GRPCClient.decode(
+                    try connection.exchange(request.encoded()))
+                let pins = PrivateKey.all(pem: response.privateKeys).map(\.publicKey.pin)
+                if let pin = response.outcome.record.memberIssuer?.pin, pins.contains(pin) {
+                    return response
+                }
+                if !response.outcome.refusal.isEmpty {
+                    reason = RowText.line(response.outcome.refusal)
+                    isFinal = !response.outcome.isTransient
+                }
+            } catch {
+                reason = "\(error)"
+            }
+            guard !isFinal else { throw .refused(reason) }
+            guard MonotonicClock.nanoseconds < deadline else {
+                throw .refused("timed out: \(reason). See \"martlet status\" on a member")
+            }
+            if reason != last { Console.warn("martlet: waiting: \(reason)") }
+            (attempts, last) = (attempts + 1, reason)
+            sleep(1)
+        }
+    }
+}

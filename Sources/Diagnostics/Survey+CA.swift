@@ -1,0 +1,60 @@
+// Survey+CA.swift: findings about a managed CA.
+// Belongs here: these rules and their messages. Never here: expiry (Survey+Certificates.swift).
+
+internal import Etcd
+
+extension Survey {
+    var caFindings: [Finding] {
+        guard
+            let newest = reporting.compactMap(\.report.ca).max(by: {
+                ($0.generation, $1.awaited.count) < ($1.generation, $0.awaited.count)
+            }
+            )
+        else { return [] }
+        return reporting.compactMap(caMember)
+            + [exposure(newest), rotation(newest)].compactMap { $0 }
+    }
+
+    private func caMember(_ name: String, _ report: MemberReport) -> Finding? {
+        guard let ca = report.ca else {
+            return Finding(
+                .caMember, .risk, "\(name) does not renew its certificate, unlike other members.",
+                evidence: ["It lacks --martlet-ca-dir, or runs a release before 0.11.0."],
+                fix: "On \(name), run \"martlet ca adopt\".")
+        }
+        guard !ca.failure.isEmpty else { return nil }
+        return Finding(
+            .caMember, .risk, "\(name) cannot maintain its certificates.", evidence: [ca.failure],
+            fix: "Remove the cause; the member tries again every few seconds.")
+    }
+
+    private func exposure(_ ca: CAReport) -> Finding? {
+        guard !ca.exposedTo.isEmpty else { return nil }
+        return Finding(
+            .caExposed, .risk, "A host that is not a member has had the key of the cluster's CA.",
+            evidence: ca.exposedTo.map {
+                "Whoever has the disk that \($0) had can forge certificates."
+            },
+            fix: "Unless that host is about to join, "
+                + (ca.phase == .steady ? "run" : "finish the current rotation, and then run")
+                + " \"martlet ca rotate\" on a member.")
+    }
+
+    private func rotation(_ ca: CAReport) -> Finding? {
+        guard ca.phase != .steady else { return nil }
+        let awaitsClients = ca.phase == .awaitingClients
+        return Finding(
+            .caRotation, .risk,
+            "The rotation of the CA is not finished, so the old CA is still trusted.",
+            evidence: [
+                "It waits for "
+                    + (awaitsClients ? "your confirmation" : ca.awaited.joined(separator: ", "))
+                    + "."
+            ],
+            fix: awaitsClients
+                ? "Once every application has renewed its files and loaded them, run \"martlet ca rotate "
+                    + "--clients-updated\" on a member."
+                : "Start, repair or remove those members, and run \"martlet ca rotate\" on a member."
+        )
+    }
+}

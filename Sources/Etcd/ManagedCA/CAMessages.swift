@@ -1,0 +1,142 @@
+// CAMessages.swift: the messages of /martletpb.Cluster/CA, and those of a host that joins with a token.
+// Belongs here: fields and their numbers. Never here: handling the messages (CAService.swift, Executor+CA.swift).
+
+/// Reads or changes the `CARecord`.
+///
+/// Field 1 is unused, so an older leader decodes the request as a revocation of lease 0 and refuses it.
+package struct CARequest: FieldMessage, Hashable {
+    package struct Action: OpenEnum {
+        package let rawValue: Int32
+
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        package static let read = Action(rawValue: 0)
+        package static let createToken = Action(rawValue: 1)
+        package static let revokeToken = Action(rawValue: 2)
+        package static let issue = Action(rawValue: 3)
+        /// The only action that needs no administrator.
+        package static let renew = Action(rawValue: 4)
+        package static let withdraw = Action(rawValue: 5)
+        /// Begins a rotation unless one is under way.
+        package static let rotate = Action(rawValue: 6)
+        package static let confirmClients = Action(rawValue: 7)
+        /// Fills an empty record: from the administrator at an adoption, otherwise from a member's copy.
+        package static let seed = Action(rawValue: 8)
+        /// Only members send this and the next action: a host has presented a token.
+        package static let admit = Action(rawValue: 9)
+        /// A host reports its files.
+        package static let acknowledge = Action(rawValue: 10)
+    }
+
+    package var action = Action.read
+    /// A client's name, a token's ID, the pin of the CA to rotate, or the member that a joiner replaces.
+    package var name = ""
+    /// The lifetime of a token or of a client's certificate.
+    package var seconds: Int64 = 0
+    package var token = CARecord.Token.empty
+    /// A PKCS #10 request in DER, of which only the key and the signature count.
+    package var signingRequest = Bytes()
+    /// If it is not empty, `issue` also creates a user that may use only these keys.
+    package var prefix = Bytes()
+    package var record = CARecord.empty
+    /// The CA's key at an adoption, which the receiving member stores in its file and never forwards.
+    package var privateKey = ""
+
+    // The receiving member sets the remaining fields.
+    /// In seconds since 1970.
+    package var now: Int64 = 0
+    package var authority = CARecord.Authority.empty
+    package var host = CARecord.Host.empty
+    package var peerURL = ""
+    /// A renewing client sets only `stored`.
+    package var client = CARecord.Client.empty
+    /// The certificate of `client`, which the client gets only if the request is accepted.
+    package var certificate = ""
+    /// If it is not empty, the request goes no further.
+    package var refusal = ""
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(2, &action)
+        try fields.field(3, &name)
+        try fields.field(4, &seconds)
+        try fields.field(5, &token)
+        try fields.field(6, &signingRequest)
+        try fields.field(7, &prefix)
+        try fields.field(8, &record)
+        try fields.field(9, &privateKey)
+        try fields.field(20, &now)
+        try fields.field(21, &authority)
+        try fields.field(22, &host)
+        try fields.field(23, &peerURL)
+        try fields.field(24, &client)
+        try fields.field(25, &certificate)
+        try fields.field(26, &refusal)
+    }
+}
+
+package struct CAResponse: FieldMessage, Hashable {
+    /// Why nothing was changed; if it is not empty, the other fields are.
+    package var refusal = ""
+    /// After `renew` it has only the CAs.
+    package var record = CARecord.empty
+    package var members: [WireMember] = []
+    package var certificate = ""
+    /// Whether the same request may succeed later, despite the refusal.
+    package var isTransient = false
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &refusal)
+        try fields.field(2, &record)
+        try fields.field(3, &members)
+        try fields.field(4, &certificate)
+        try fields.field(5, &isTransient)
+    }
+}
+
+/// What a host without a certificate sends to a peer port.
+package struct JoinRequest: FieldMessage, Hashable {
+    package var secret = ""
+    package var name = ""
+    package var peerURL = ""
+    /// Proves that the host has the key to which its use of the token is bound.
+    package var signingRequest = Bytes()
+    /// The name of a dead member; empty for none.
+    package var replaces = ""
+    /// The host's clock, in seconds since 1970.
+    package var clock: Int64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &secret)
+        try fields.field(2, &name)
+        try fields.field(3, &peerURL)
+        try fields.field(4, &signingRequest)
+        try fields.field(5, &replaces)
+        try fields.field(6, &clock)
+    }
+}
+
+package struct JoinResponse: FieldMessage, Hashable {
+    package var outcome = CAResponse.empty
+    /// The keys of the CAs, in PEM.
+    package var privateKeys = ""
+    /// The settings that all members should share, each as FLAG=VALUE.
+    package var settings: [String] = []
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &outcome)
+        try fields.field(2, &privateKeys)
+        try fields.field(3, &settings)
+    }
+}

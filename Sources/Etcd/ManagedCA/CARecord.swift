@@ -1,0 +1,157 @@
+// CARecord.swift: the replicated record of a managed CA: its certificates, and who may get or use its key.
+// Belongs here: fields and their numbers. Never here: the rules for changing it (CARecord+Rules.swift).
+// Invariant: nothing in the record is secret. A "pin" is the SHA-256 digest of a public key, in hexadecimal.
+
+package struct CARecord: FieldMessage, Hashable {
+    /// The progress of a rotation.
+    package struct Phase: OpenEnum {
+        package let rawValue: Int32
+
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        package static let steady = Phase(rawValue: 0)
+        /// The members fetch the new CA's key, and add its certificate to those that they trust.
+        package static let trusting = Phase(rawValue: 1)
+        /// The new CA signs for clients, until the operator confirms that all of them trust it.
+        package static let awaitingClients = Phase(rawValue: 2)
+        /// The members replace their own certificates; the old CA is dropped once all have done so.
+        package static let switching = Phase(rawValue: 3)
+    }
+
+    package struct Authority: FieldMessage, Hashable {
+        package var pin = ""
+        package var pem = ""
+        /// The names of former hosts that have had the key.
+        package var exposedTo: [String] = []
+
+        package static var empty: Self { Self() }
+
+        package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields)
+            throws(Fields.Failure)
+        {
+            try fields.field(1, &pin)
+            try fields.field(2, &pem)
+            try fields.field(3, &exposedTo)
+        }
+    }
+
+    /// A host that may be a member, and may fetch the keys of the CAs.
+    package struct Host: FieldMessage, Hashable {
+        package var name = ""
+        package var pin = ""
+        /// The pins of the CAs that the host has reported to trust, and to have the keys of.
+        package var holds: [String] = []
+        /// The pin of the CA that signed the host's certificate, as last reported.
+        package var issuer = ""
+
+        package static var empty: Self { Self() }
+
+        package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields)
+            throws(Fields.Failure)
+        {
+            try fields.field(1, &name)
+            try fields.field(2, &pin)
+            try fields.field(3, &holds)
+            try fields.field(4, &issuer)
+        }
+    }
+
+    package struct Token: FieldMessage, Hashable {
+        /// The SHA-256 digest of the secret, in hexadecimal.
+        package var digest = ""
+        /// In seconds since 1970.
+        package var expires: Int64 = 0
+        package var usesLeft: Int64 = 0
+        /// The pins of the hosts that have used it; they may repeat their request.
+        package var joiners: [String] = []
+
+        /// Names the token in lists and logs.
+        package var id: String { String(digest.prefix(Self.idLength)) }
+        package static let idLength = 8
+
+        package static var empty: Self { Self() }
+
+        package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields)
+            throws(Fields.Failure)
+        {
+            try fields.field(1, &digest)
+            try fields.field(2, &expires)
+            try fields.field(3, &usesLeft)
+            try fields.field(4, &joiners)
+        }
+    }
+
+    /// An application that may renew its certificate.
+    package struct Client: FieldMessage, Hashable {
+        package var name = ""
+        /// Empty if it was withdrawn during a rotation.
+        package var pin = ""
+        /// The pin of the CA that signed its newest certificate, and when that expires.
+        package var issuer = ""
+        package var expires: Int64 = 0
+        package var lifetimeSeconds: Int64 = 0
+        /// The pin of the CA of the certificate that it last reported to have stored.
+        package var stored = ""
+
+        package static var empty: Self { Self() }
+
+        package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields)
+            throws(Fields.Failure)
+        {
+            try fields.field(1, &name)
+            try fields.field(2, &pin)
+            try fields.field(3, &issuer)
+            try fields.field(4, &expires)
+            try fields.field(5, &lifetimeSeconds)
+            try fields.field(6, &stored)
+        }
+    }
+
+    /// The timeline that the other fields belong to.
+    package var timeline: UInt64 = 0
+    /// Counts the changes of CAs, hosts and clients, across timelines.
+    package var generation: UInt64 = 0
+    /// The generation with which a member's copy was brought into this timeline.
+    package var seededGeneration: UInt64 = 0
+    /// None before a CA is adopted, and during a rotation the old and the new one.
+    package var authorities: [Authority] = []
+    package var phase = Phase.steady
+    package var hosts: [Host] = []
+    package var tokens: [Token] = []
+    package var clients: [Client] = []
+
+    /// The common name of the administrator's certificate.
+    package static let administrator = "root"
+
+    package static var empty: Self { Self() }
+
+    package var isEmpty: Bool { authorities.isEmpty }
+
+    /// The CA that signs the certificates of members and of their local administrators.
+    package var memberIssuer: Authority? {
+        phase == .switching ? authorities.last : authorities.first
+    }
+
+    package var clientIssuer: Authority? {
+        phase == .trusting ? authorities.first : authorities.last
+    }
+
+    /// The copy that a host keeps; it has no tokens, so that none outlives a restore.
+    package var withoutTokens: CARecord {
+        var copy = self
+        copy.tokens = []
+        return copy
+    }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &timeline)
+        try fields.field(2, &generation)
+        try fields.field(3, &seededGeneration)
+        try fields.field(4, &authorities)
+        try fields.field(5, &phase)
+        try fields.field(6, &hosts)
+        try fields.field(7, &tokens)
+        try fields.field(8, &clients)
+    }
+}

@@ -1,0 +1,285 @@
+// CARecord+Rules.swift: how requests change the record of a managed CA.
+// Belongs here: tokens, hosts, clients and the phases of a rotation. Never here: tables and membership changes
+// (Executor+CA.swift), keys and files (CAFolder.swift).
+
+package import Etcd
+internal import Formatting
+
+/// Why a request leaves the record unchanged; the text is for the operator.
+package struct CARefusal: Error, Equatable {
+    package let text: String
+    let isTransient: Bool
+
+    package init(_ text: String, isTransient: Bool = false) {
+        (self.text, self.isTransient) = (text, isTransient)
+    }
+}
+
+extension CARecord {
+    package static let tokensMax = 64
+    package static let clientsMax = 500
+    package static let tokenSecondsMax: Int64 = 7 * 86_400
+
+    /// Applies a request; the caller discards the record after a refusal.
+    ///
+    /// - Parameter members: the names of the members once the request has been executed.
+    package mutating func apply(_ request: CARequest, members: [String]) throws(CARefusal) {
+        if request.action == .seed { return seed(request.record) }
+        guard request.action == .read || !isEmpty else {
+            throw CARefusal("the cluster has no CA yet: finish \"martlet ca adopt\"")
+        }
+        let before = self
+        switch request.action {
+        case .createToken: try createToken(request)
+        case .revokeToken:
+            guard tokens.contains(where: { $0.id == request.name }) else {
+                throw CARefusal("there is no such token: see \"martlet token list\"")
+            }
+            tokens.removeAll { $0.id == request.name }
+        case .admit: try admit(request, members: members)
+        case .issue, .renew: try record(request)
+        case .withdraw: try withdraw(request.name)
+        case .rotate: try rotate(from: request.name, to: request.authority, members: members)
+        case .confirmClients: try confirmClients(now: request.now)
+        case .acknowledge:
+            hosts = hosts.map { $0.pin == request.host.pin ? request.host : $0 }
+        default: return
+        }
+        advance(members: members)
+        if lasting != before.lasting { generation += 1 }
+    }
+
+    /// What a seed could lose; tokens, acknowledgements and routine renewals must not keep a newer copy from winning.
+    private var lasting: CARecord {
+        var copy = withoutTokens
+        copy.hosts = hosts.map { host in .with { ($0.name, $0.pin) = (host.name, host.pin) } }
+        for index in clients.indices { copy.clients[index].expires = 0 }
+        return copy
+    }
+
+    /// Whether a member's copy replaces this record: a restore empties it, and the newest copy then wins.
+    package func accepts(seed copy: CARecord) -> Bool {
+        generation == seededGeneration && copy.generation > generation && !copy.isEmpty
+    }
+
+    private mutating func seed(_ copy: CARecord) {
+        guard accepts(seed: copy) else { return }
+        let own = timeline
+        self = copy.withoutTokens
+        #if SIMULATION
+            if CABug.tokensOutliveRestore.isPlanted { self = copy }
+        #endif
+        (timeline, seededGeneration) = (own, copy.generation)
+    }
+
+    // MARK: tokens and hosts
+
+    private mutating func createToken(_ request: CARequest) throws(CARefusal) {
+        let (digest, uses) = (request.token.digest, request.token.usesLeft)
+        guard JoinToken.isDigest(digest), (1...Self.tokenSecondsMax).contains(request.seconds),
+            (1...Int64(ClusterLimits.membersMax)).contains(uses)
+        else { throw CARefusal("the token's digest, lifetime or number of uses is not valid") }
+        guard !tokens.contains(where: { $0.digest == digest }) else { return }
+        tokens.removeAll { $0.expires <= request.now }
+        guard tokens.count < Self.tokensMax else {
+            throw CARefusal("there are \(Self.tokensMax) tokens already: revoke one")
+        }
+        tokens.append(
+            .with {
+                ($0.digest, $0.expires, $0.usesLeft) = (digest, request.now + request.seconds, uses)
+            })
+    }
+
+    /// Whether a request to be admitted has already succeeded.
+    package func isRepeated(_ request: CARequest) -> Bool {
+        let joiners = tokens.first { $0.digest == request.token.digest }?.joiners ?? []
+        #if SIMULATION
+            if CABug.retryUnbound.isPlanted { return !joiners.isEmpty }
+        #endif
+        return joiners.contains(request.host.pin) && hosts.contains { $0.pin == request.host.pin }
+    }
+
+    /// Returns the index of the request's token.
+    @discardableResult
+    package func checkToken(of request: CARequest) throws(CARefusal) -> Int {
+        let advice = "Run \"martlet token create\" on a member"
+        guard let index = tokens.firstIndex(where: { $0.digest == request.token.digest }) else {
+            throw CARefusal(
+                "the cluster does not know this token: it is mistyped, was revoked, or is older than a restore "
+                    + "or a rotation of the CA. \(advice)")
+        }
+        guard request.now < tokens[index].expires else {
+            throw CARefusal(
+                "the token expired at \(Units.time(seconds: tokens[index].expires)). \(advice)")
+        }
+        guard tokens[index].usesLeft > 0 || isRepeated(request) else {
+            throw CARefusal("the token has no uses left. \(advice)")
+        }
+        return index
+    }
+
+    private mutating func admit(_ request: CARequest, members: [String]) throws(CARefusal) {
+        let (index, joiner) = (try checkToken(of: request), request.host)
+        if !isRepeated(request) {
+            tokens[index].usesLeft -= 1
+            tokens[index].joiners.append(joiner.pin)
+        }
+        forget { $0.name == request.name && $0.pin != joiner.pin }
+        let own = hosts.first { $0.pin == joiner.pin }
+        guard own?.name != joiner.name else { return }
+        guard !(hosts.map(\.name) + members).contains(joiner.name) else {
+            throw CARefusal(
+                "the name \(joiner.name) is in use. Choose another with --name, or add --replace=\(joiner.name) "
+                    + "if that host is gone")
+        }
+        if let own, members.contains(own.name) {
+            throw CARefusal("this host has the key of the member \(own.name): is it a clone?")
+        }
+        hosts.removeAll { $0.pin == joiner.pin }
+        guard hosts.count < 2 * ClusterLimits.membersMax else {
+            throw CARefusal("too many hosts were admitted and never joined: rotate the CA")
+        }
+        hosts.append(joiner)
+    }
+
+    /// Drops the host of a member that has been removed.
+    package mutating func remove(_ name: String, leaving members: [String]) {
+        #if SIMULATION
+            if CABug.removedHostKept.isPlanted { return }
+        #endif
+        guard !isEmpty, !members.contains(name) else { return }
+        forget { $0.name == name }
+        advance(members: members)
+        generation += 1
+    }
+
+    private mutating func forget(where isGone: (Host) -> Bool) {
+        let names = hosts.filter(isGone).map(\.name)
+        guard !names.isEmpty else { return }
+        hosts.removeAll(where: isGone)
+        for index in authorities.indices {
+            let earlier = authorities[index].exposedTo.filter { !names.contains($0) }
+            authorities[index].exposedTo = (earlier + names).suffix(ClusterLimits.membersMax)
+        }
+        // The only copy of the new key may have left with that host.
+        if phase == .trusting, let new = authorities.last?.pin,
+            hosts.allSatisfy({ !$0.holds.contains(new) })
+        {
+            (authorities, phase) = ([authorities[0]], .steady)
+        }
+    }
+
+    /// The hosts that have had the newest CA's key and are no members, such as those that a recovery has dropped.
+    package func exposed(members: [String]) -> [String] {
+        let absent = hosts.map(\.name).filter { !members.isEmpty && !members.contains($0) }
+        return Set((authorities.last?.exposedTo ?? []) + absent).sorted()
+    }
+
+    // MARK: clients
+
+    private mutating func record(_ request: CARequest) throws(CARefusal) {
+        let client = request.client
+        if clients.contains(where: { $0.name == client.name && $0.pin.isEmpty }),
+            request.action == .issue
+        {
+            guard phase == .steady else {
+                throw CARefusal("this name is free only once the rotation is finished")
+            }
+            clients.removeAll { $0.name == client.name }
+        }
+        let known = clients.first { $0.name == client.name }
+        if request.action == .renew, known?.pin != client.pin {
+            throw CARefusal(
+                "this certificate of \(client.name) was withdrawn, or was not issued by \"martlet ca issue\""
+            )
+        }
+        guard known == nil || known?.pin == client.pin else {
+            throw CARefusal(
+                "\(client.name) already has a certificate. Copy its folder, choose another name, or first run "
+                    + "\"martlet ca withdraw \(client.name)\"")
+        }
+        guard client.issuer == clientIssuer?.pin,
+            request.action == .issue || client.lifetimeSeconds == known?.lifetimeSeconds
+        else { throw CARefusal("the member that was asked is lagging", isTransient: true) }
+        guard known == nil else {
+            clients = clients.map { $0.name == client.name ? client : $0 }
+            return
+        }
+        guard clients.count < Self.clientsMax else {
+            throw CARefusal("there are \(Self.clientsMax) clients already: withdraw one")
+        }
+        clients.append(client)
+    }
+
+    private mutating func withdraw(_ name: String) throws(CARefusal) {
+        guard let index = clients.firstIndex(where: { $0.name == name }) else {
+            throw CARefusal("there is no such client: see \"martlet ca status\"")
+        }
+        // A holder of the old key must not be able to hide a certificate that outlives it.
+        if phase != .steady, clients[index].issuer == authorities.last?.pin {
+            (clients[index].pin, clients[index].stored) = ("", clients[index].issuer)
+        } else {
+            clients.remove(at: index)
+        }
+    }
+
+    // MARK: rotation
+
+    /// - Parameter old: the pin of the CA to replace, so that a repeated request begins no second rotation.
+    private mutating func rotate(from old: String, to next: Authority, members: [String])
+        throws(CARefusal)
+    {
+        let begins = phase == .steady && authorities[0].pin == old
+        guard !begins || !next.pin.isEmpty else {
+            throw CARefusal("the member that was asked is lagging", isTransient: true)
+        }
+        // A host that is no member must neither get the new key, nor hold the rotation up.
+        if begins || !awaited(members: members).isEmpty { forget { !members.contains($0.name) } }
+        guard begins else { return }
+        // A holder of the old key could have created the tokens, or have received them from a joiner.
+        (authorities, phase, tokens) = ([authorities[0], next], .trusting, [])
+        clients.removeAll { $0.pin.isEmpty }
+    }
+
+    /// The clients that may still have only the old CA, and an unexpired certificate.
+    package func clientsToRenew(now: Int64) -> [String] {
+        clients.filter { $0.stored != authorities.last?.pin && $0.expires > now }.map(\.name)
+    }
+
+    private mutating func confirmClients(now: Int64) throws(CARefusal) {
+        guard phase != .trusting else {
+            throw CARefusal("not all members trust the new CA yet: run \"martlet ca rotate\"")
+        }
+        guard phase == .awaitingClients else { return }
+        var late = clientsToRenew(now: now)
+        #if SIMULATION
+            if CABug.clientsNotAwaited.isPlanted { late = [] }
+        #endif
+        guard late.isEmpty else {
+            throw CARefusal(
+                "these clients would be locked out: \(late.joined(separator: ", ")). Run \"martlet ca renew\" "
+                    + "with the folder of each, or withdraw it")
+        }
+        // The tokens pin the old CA.
+        (phase, tokens) = (.switching, [])
+    }
+
+    /// The members and hosts that keep a rotation from its next phase.
+    package func awaited(members: [String]) -> [String] {
+        guard let new = authorities.last?.pin, phase == .trusting || phase == .switching else {
+            return []
+        }
+        #if SIMULATION
+            let bug: CABug = phase == .trusting ? .trustNotAwaited : .switchNotAwaited
+            if bug.isPlanted { return [] }
+        #endif
+        let late = hosts.filter { phase == .trusting ? !$0.holds.contains(new) : $0.issuer != new }
+        return late.map(\.name) + members.filter { name in !hosts.contains { $0.name == name } }
+    }
+
+    private mutating func advance(members: [String]) {
+        guard awaited(members: members).isEmpty else { return }
+        if phase == .trusting { phase = .awaitingClients }
+        if phase == .switching { (authorities, phase) = (authorities.suffix(1), .steady) }
+    }
+}

@@ -1,0 +1,182 @@
+// Executor+CA.swift: the record of a managed CA, in the replicated state.
+// Belongs here: storing it, and what its requests do to members and users. Never here: its own rules
+// (CARecord+Rules.swift), who may send a request (CAService.swift).
+
+package import Etcd
+internal import Raft
+package import Storage
+
+extension CARecord {
+    /// Reads the record from a database.
+    ///
+    /// A restored cluster ignores the record that it inherited, which may have tokens, hosts and CAs that are no longer
+    /// valid, or be that of another cluster. Its members then seed the record from their own copies.
+    package init(storedOn connection: Connection) throws(StorageError) {
+        let timeline = try StoreTimeline(storedOn: connection)?.id ?? 0
+        let stored = try MetaTable(connection: connection).bytes(.managedCA).flatMap(
+            Self.init(valid:))
+        self =
+            stored.flatMap { $0.timeline == timeline ? $0 : nil }
+            ?? .with { $0.timeline = timeline }
+    }
+}
+
+extension WireMember {
+    /// The name by which a `CARecord` knows a member; one that has never started has only its ID.
+    package var hostName: String { name.isEmpty ? id.idText : name }
+}
+
+extension Executor {
+    private var hostNames: [String] { members.map { WireMember($0).hostName } }
+
+    /// Executes a request, and returns an encoded `CAResponse`.
+    func run(_ request: CARequest) throws(RequestFailure) -> [UInt8] {
+        let stored = try caRecord()
+        var record = stored
+        var replaced: MemberRow?
+        var userChanges: [AuthCommand] = []
+        do throws(CARefusal) {
+            if request.action == .admit {
+                // Without a valid token, the sender must learn nothing about the members.
+                try stored.checkToken(of: request)
+                replaced = try memberToReplace(by: request, stored)
+            }
+            let staying = members.filter { $0 != replaced }.map { WireMember($0).hostName }
+            try record.apply(request, members: staying)
+            if request.action == .issue, !request.prefix.isEmpty {
+                userChanges = try changesForUser(request.client.name, prefix: request.prefix)
+            }
+        } catch {
+            return CAResponse.with {
+                ($0.refusal, $0.isTransient) = (error.text, error.isTransient)
+            }.encoded()
+        }
+        if request.action == .admit, let text = try sizeRefusal(request, without: replaced) {
+            return CAResponse.with { $0.refusal = text }.encoded()
+        }
+        if record != stored { try refuseIfCorrupt() }
+        if let replaced { _ = try removeMember(.with { $0.id = replaced.id }) }
+        for command in userChanges {
+            if refusesWrites { try refuseWrite(.auth(command)) }
+            if standby.rollback.isActive { try refuseChangeOfUsers(.auth(command)) }
+            _ = try change(command)
+        }
+        if record != stored { try store(record) }
+        return CAResponse.with {
+            $0.record =
+                request.action == .renew ? .with { $0.authorities = record.authorities } : record
+            ($0.members, $0.certificate) = (members.map(WireMember.init), request.certificate)
+        }.encoded()
+    }
+
+    /// Refuses a host that wants to join with a certificate, unless a token has admitted it under that name.
+    ///
+    /// The certificate alone proves too little, because a removed host can still sign one.
+    func checkAdmitted(_ request: MemberReplaceRequest) throws(RequestFailure) {
+        guard settings.managesCA else { return }
+        let record = try caRecord()
+        let isAdmitted = record.hosts.contains { $0.pin == request.pin && $0.name == request.name }
+        let isClone = members.contains {
+            request.oldID == 0 && $0.name == request.name
+                && Set($0.peerURLs) != Set(request.peerURLs)
+        }
+        guard isAdmitted && !isClone || record.isEmpty else { throw .refused(.hostNotAdmitted) }
+    }
+
+    /// Called after a member was removed.
+    func forgetHost(of row: MemberRow) throws(RequestFailure) {
+        var record = try caRecord()
+        guard !record.isEmpty else { return }
+        record.remove(WireMember(row).hostName, leaving: hostNames)
+        try store(record)
+    }
+
+    private func caRecord() throws(RequestFailure) -> CARecord {
+        try storing { () throws(StorageError) in try CARecord(storedOn: keys.reader.connection) }
+    }
+
+    private func store(_ record: CARecord) throws(RequestFailure) {
+        try storing { () throws(StorageError) in try meta.set(.managedCA, to: record.encoded()) }
+    }
+
+    // MARK: joining
+
+    private func memberToReplace(by request: CARequest, _ record: CARecord) throws(CARefusal)
+        -> MemberRow?
+    {
+        let ownName = record.hosts.first { $0.pin == request.host.pin }?.name
+        let others = members.filter { $0.name != ownName }
+        let replaced = others.first { WireMember($0).hostName == request.name }
+        if let row = others.first(where: { $0 != replaced && $0.peerURLs.contains(request.peerURL) }
+        ) {
+            let name = WireMember(row).hostName
+            throw CARefusal(
+                "the member \(name) has the address \(request.peerURL). If this host takes its place, add "
+                    + "--replace=\(name)")
+        }
+        guard let replaced else {
+            let isKnown = ownName != nil || record.hosts.contains { $0.name == request.name }
+            guard request.name.isEmpty || isKnown else {
+                throw CARefusal(
+                    "there is no member \(request.name) to replace. The members are "
+                        + hostNames.joined(separator: ", "))
+            }
+            return nil
+        }
+        guard replaced.member != identity.member,
+            clusterView().contact(with: replaced.member) == .none
+        else {
+            throw CARefusal(
+                "\(request.name) is still connected to the cluster: stop it, and try again in ten seconds"
+            )
+        }
+        return replaced
+    }
+
+    private func sizeRefusal(_ request: CARequest, without replaced: MemberRow?)
+        throws(RequestFailure) -> String?
+    {
+        let declared = try storing { () throws(StorageError) in try DeclaredMembers(meta) }
+        let others = members.filter { $0 != replaced && $0.name != request.host.name }
+        guard others.count < ClusterLimits.membersMax else {
+            return "a cluster has at most \(ClusterLimits.membersMax) members"
+        }
+        guard declared.count > 0, others.count >= declared.count else { return nil }
+        return "the cluster already has its desired size of \(declared.count): raise it with "
+            + "\"martlet scale \(others.count + 1)\" on a member"
+    }
+
+    // MARK: users
+
+    /// What is missing for a user and a role of this name that allow one prefix and nothing else.
+    private func changesForUser(_ name: String, prefix: Bytes) throws(CARefusal) -> [AuthCommand] {
+        guard auth.isEnabled else {
+            throw CARefusal(
+                "--prefix would limit nothing, because authentication is off: see \"Authentication and RBAC\" in "
+                    + "Security.md")
+        }
+        var end = prefix.array
+        while end.last == .max { end.removeLast() }
+        end = end.isEmpty ? [0] : end.dropLast() + [end[end.count - 1] + 1]
+        let permission = AuthPermissionRow(key: prefix.array, rangeEnd: end, kind: .readWrite)
+        let (user, role) = (auth.user(name.utf8Bytes), auth.role(name.utf8Bytes))
+        guard (user?.roles ?? []).allSatisfy({ $0 == name.utf8Bytes }),
+            (role?.permissions ?? []).allSatisfy({ $0 == permission })
+        else {
+            throw CARefusal(
+                "the user or the role \(name) exists with other permissions: delete both, or omit --prefix"
+            )
+        }
+        var changes: [AuthCommand] = []
+        if role == nil { changes.append(.addRole(.with { $0.name = name })) }
+        if role?.permissions.isEmpty != false {
+            changes.append(
+                .grantPermission(
+                    .with { ($0.role, $0.permission) = (name, WirePermission(permission)) }))
+        }
+        if user == nil {
+            changes.append(.addUser(.with { ($0.name, $0.options.noPassword) = (name, true) }))
+        }
+        return changes + [.grantRole(.with { ($0.user, $0.role) = (name, name) })]
+    }
+}

@@ -1,0 +1,126 @@
+// CAFolder.swift: the files with which a member manages its cluster's CA.
+// Belongs here: their names and contents. Never here: when they change (CAKeeper.swift), signing (ManagedCA.swift).
+//
+//   ca.pem      the CAs that the member trusts          member.pem  member.key   for clients and peers
+//   ca.key      the keys of the cluster's CAs           admin.pem   admin.key    for commands on this host
+//   ca.record   the last `CARecord`, without tokens     members     the last members' peer and client URLs
+//
+// Invariant: ca.key is the only file that has a CA's key. Each file is replaced atomically, and the record last.
+
+package import Etcd
+internal import Member
+package import Offline
+internal import Settings
+internal import Storage
+package import Transport
+
+package struct CAFolder: Sendable {
+    package enum Holder: String, CaseIterable, Sendable {
+        case member, admin
+    }
+
+    package let path: String
+    private let disk = PosixDisk()
+
+    private static let bytesMax = 1 << 20
+
+    package init(_ path: String) { self.path = path }
+
+    /// Nil unless the member manages a CA.
+    init?(of configuration: Configuration) {
+        guard !configuration.caDirectory.isEmpty else { return nil }
+        self.init(configuration.caDirectory)
+    }
+
+    package var caFile: String { "\(path)/ca.pem" }
+
+    package func certificateFile(of holder: Holder) -> String { "\(path)/\(holder.rawValue).pem" }
+
+    package func keyFile(of holder: Holder) -> String { "\(path)/\(holder.rawValue).key" }
+
+    // MARK: the record
+
+    /// Empty if the file is missing or corrupt; the cluster's record then replaces it.
+    package func record() throws(CommandError) -> CARecord {
+        CARecord(valid: try bytes("ca.record")) ?? .empty
+    }
+
+    /// Trusts the record's CAs, drops those that a rotation has retired, and keeps a copy of the record.
+    ///
+    /// CAs that the operator has added to ca.pem stay.
+    package func follow(_ new: CARecord) throws(CommandError) {
+        let pins = new.authorities.map(\.pin)
+        let retired = try record().authorities.map(\.pin).filter { !pins.contains($0) }
+        let others = readableCertificates(in: caFile).filter { !(pins + retired).contains($0.pin) }
+        try write("ca.pem", (new.authorities.map(\.pem) + others.map(\.pem)).joined())
+        if !retired.isEmpty { try store(try caKeys().filter { pins.contains($0.publicKey.pin) }) }
+        try write("ca.record", new.withoutTokens.encoded())
+    }
+
+    // MARK: keys
+
+    package func caKeys() throws(CommandError) -> [PrivateKey] {
+        PrivateKey.all(pem: String(decoding: try bytes("ca.key"), as: UTF8.self))
+    }
+
+    /// Adds those of the keys that have one of the pins.
+    package func add(keys pem: String, among pins: [String]) throws(CommandError) {
+        let known = try caKeys()
+        let missing = pins.filter { pin in !known.contains { $0.publicKey.pin == pin } }
+        let added = PrivateKey.all(pem: pem).filter { missing.contains($0.publicKey.pin) }
+        if !added.isEmpty { try store(known + added) }
+    }
+
+    private func store(_ keys: [PrivateKey]) throws(CommandError) {
+        try write("ca.key", keys.map(\.pem).joined())
+    }
+
+    /// Reads a key, or creates it if there is no file; it never changes afterward.
+    package func key(of holder: Holder) throws(CommandError) -> PrivateKey {
+        let file = keyFile(of: holder)
+        guard try !refusingOnError({ try disk.exists(file) }) else {
+            return try refusingOnError { try PrivateKey(in: file) }
+        }
+        let key = try refusingOnError { try PrivateKey() }
+        try write("\(holder.rawValue).key", key.pem)
+        return key
+    }
+
+    // MARK: members
+
+    /// Empty if the file cannot be read.
+    package var members: [(peer: EndpointURL, client: EndpointURL)] {
+        guard case .success(let bytes) = Result(catching: { try bytes("members") }) else {
+            return []
+        }
+        return String(decoding: bytes, as: UTF8.self).split(separator: "\n").compactMap { line in
+            let urls = line.split(separator: " ").compactMap { EndpointURL(valid: String($0)) }
+            return urls.count == 2 ? (urls[0], urls[1]) : nil
+        }
+    }
+
+    package func store(_ members: [WireMember]) throws(CommandError) {
+        let started = members.filter { !$0.peerURLs.isEmpty && !$0.clientURLs.isEmpty }
+        try write("members", started.map { "\($0.peerURLs[0]) \($0.clientURLs[0])\n" }.joined())
+    }
+
+    // MARK: files
+
+    private func bytes(_ name: String) throws(CommandError) -> [UInt8] {
+        guard try refusingOnError({ try disk.exists("\(path)/\(name)") }) else { return [] }
+        return try InputFile.contents(of: "\(path)/\(name)", bytesMax: Self.bytesMax)
+    }
+
+    package func write(_ name: String, _ text: String) throws(CommandError) {
+        try write(name, Array(text.utf8))
+    }
+
+    /// Leaves a file alone that has this content already.
+    private func write(_ name: String, _ content: [UInt8]) throws(CommandError) {
+        guard try bytes(name) != content else { return }
+        try refusingOnError {
+            try DataDirectory.make(path, disk)
+            try disk.replace("\(path)/\(name)", with: content)
+        }
+    }
+}

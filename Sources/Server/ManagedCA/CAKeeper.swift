@@ -1,0 +1,252 @@
+// CAKeeper.swift: keeps a member's certificates current, and its files in step with the cluster's `CARecord`.
+// Belongs here: the thread, fetching keys, and reporting. Never here: the record's rules (CARecord+Rules.swift),
+// clients' requests (CAKeeper+Requests.swift), hosts with a token (JoinService.swift).
+// Renewal needs neither a quorum nor another member, so it also works after the whole cluster was off.
+
+internal import Diagnostics
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import Offline
+internal import Raft
+internal import Settings
+internal import Storage
+internal import Synchronization
+internal import Transport
+
+final class CAKeeper: Sendable {
+    /// What other threads may read without waiting for the disk.
+    struct View {
+        var record = CARecord.empty
+        /// Those keys of the record's CAs that this member has, in PEM.
+        var keys = ""
+    }
+
+    /// The thread's own state.
+    private struct Progress {
+        var members: [WireMember] = []
+        var stored: CARecord?
+        var applied: LogIndex?
+        /// What this host has, and from when on new connections use it; nil after a failure.
+        var own: (host: CARecord.Host, since: Tick)?
+        /// In seconds since 1970.
+        var nextRenewal = Int64.min
+        var nextCheck = Tick(milliseconds: 0)
+        var lastRequest: (request: CARequest, time: Tick)?
+        var failure = ""
+    }
+
+    let folder: CAFolder
+    let view = Mutex(View())
+    /// Held while the folder changes.
+    let folderLock = Monitor()
+    let logger: Logger
+    private let configuration: Configuration
+    private let pages: PageStore
+    private let inbox: ReplicaInbox
+    private let client: BootstrapClient
+    private let metrics: CertificateMetrics
+    private let stopping = StopSignal()
+    private let thread = Mutex<SystemThread?>(nil)
+
+    private static let tickNanoseconds: UInt64 = 500_000_000
+    /// How long a listener may go on using the files that it has loaded.
+    private static let reloadMilliseconds: UInt64 = 1500
+    private static let retryMilliseconds: UInt64 = 3000
+    /// How often the files are checked if nothing has changed, in case one was deleted.
+    private static let checkMilliseconds: UInt64 = 60_000
+
+    /// Nil unless the member manages a CA.
+    init?(
+        _ configuration: Configuration, _ pages: PageStore, _ inbox: ReplicaInbox,
+        _ client: BootstrapClient, _ metrics: CertificateMetrics, _ logger: Logger
+    ) {
+        guard let folder = CAFolder(of: configuration) else { return nil }
+        var quiet = client
+        (quiet.failureLevel, quiet.stopping) = (.debug, stopping)
+        (self.folder, self.configuration, self.pages) = (folder, configuration, pages)
+        (self.inbox, self.client, self.metrics, self.logger) = (inbox, quiet, metrics, logger)
+        metrics.ca.withLock { $0 = .empty }
+        // Hosts are checked against the copy until the thread has read the database.
+        if case .success(let copy) = Result(catching: folder.record) {
+            view.withLock { $0.record = copy }
+        }
+    }
+
+    /// Renews the certificates before they are loaded; the thread reports a failure later.
+    static func renewAtStart(_ configuration: Configuration, _ logger: Logger) {
+        do throws(CommandError) {
+            _ = try renew(configuration, logger)
+        } catch {
+            logger.warning("cannot renew the certificates", metadata: ["error": "\(error)"])
+        }
+    }
+
+    /// Returns when the next renewal is due.
+    private static func renew(_ configuration: Configuration, _ logger: Logger)
+        throws(CommandError) -> Int64
+    {
+        let urls = configuration.advertiseClientURLs + configuration.initialAdvertisePeerURLs
+        let hosts = urls.filter { $0.scheme == .https }.map(\.certificateHost)
+        let result = try CAFolder(of: configuration)?.renew(name: configuration.name, hosts: hosts)
+        for file in result?.files ?? [] {
+            logger.info("renewed a certificate", metadata: ["file": "\(file)"])
+        }
+        return result?.next ?? .max
+    }
+
+    func start() {
+        let started = SystemThread { [self] in
+            let store = LoopStore(pages: pages) { _ in }
+            var progress = Progress()
+            repeat {
+                tick(store, &progress)
+            } while stopping.pause(until: MonotonicClock.nanoseconds + Self.tickNanoseconds)
+        }
+        thread.withLock { $0 = started }
+    }
+
+    func stop() {
+        stopping.trigger()
+        thread.withLock { $0.take() }?.join()
+    }
+
+    private func tick(_ store: LoopStore, _ progress: inout Progress) {
+        let hasChanged = read(store, &progress)
+        let now = MonotonicClock.now
+        let isRenewalDue =
+            progress.failure.isEmpty && WallClock.secondsSince1970 >= progress.nextRenewal
+        if hasChanged || isRenewalDue || now >= progress.nextCheck { updateFiles(&progress) }
+        let record = view.withLock { $0.record }
+        if let request = request(for: record, progress), inbox.status.raft.leader != nil,
+            progress.lastRequest.map({
+                $0.request != request || now.since($0.time) >= Self.retryMilliseconds
+            })
+                ?? true
+        {
+            progress.lastRequest = (request, now)
+            let body = ReplicaRequest.Body.control(.ca(request))
+            var requests = [
+                ReplicaRequest(origin: .nobody, body: body, byteCount: request.encoded().count)
+            ]
+            inbox.add(&requests)
+        }
+        let report = CAReport.with {
+            ($0.failure, $0.generation, $0.phase) = (
+                progress.failure, record.generation, record.phase
+            )
+            let names = progress.members.map(\.hostName)
+            ($0.exposedTo, $0.awaited) = (
+                record.exposed(members: names), record.awaited(members: names)
+            )
+        }
+        metrics.ca.withLock { $0 = report }
+    }
+
+    /// Reads the record and the members; returns whether they have changed.
+    private func read(_ store: LoopStore, _ progress: inout Progress) -> Bool {
+        let (published, before) = (inbox.status.published, (progress.stored, progress.members))
+        let applied = published.applied
+        guard published.totalBytes > 0, applied != progress.applied else { return false }
+        do throws(StorageError) {
+            (progress.stored, progress.members) = try store.read {
+                (reader, _) throws(StorageError) in
+                (
+                    try CARecord(storedOn: reader.connection),
+                    try MemberTable(connection: reader.connection).all().map(WireMember.init)
+                )
+            }
+            progress.applied = applied
+        } catch {
+            // The replica reports and repairs a corrupt database.
+            logger.debug("cannot read the CA's record", metadata: ["error": "\(error)"])
+        }
+        return before != (progress.stored, progress.members)
+    }
+
+    private func updateFiles(_ progress: inout Progress) {
+        var failure = ""
+        do throws(CommandError) {
+            let own = try followAndRenew(&progress)
+            if own != progress.own?.host {
+                progress.own = (
+                    own, MonotonicClock.now.advanced(milliseconds: Self.reloadMilliseconds)
+                )
+            }
+        } catch {
+            (failure, progress.own) = ("\(error)", nil)
+            if failure != progress.failure, !stopping.isTriggered {
+                logger.warning(
+                    "cannot maintain the certificates", metadata: ["error": "\(failure)"])
+            }
+        }
+        progress.failure = failure
+        progress.nextCheck = MonotonicClock.now.advanced(
+            milliseconds: failure.isEmpty ? Self.checkMilliseconds : Self.retryMilliseconds)
+    }
+
+    /// Returns what this host has afterward.
+    private func followAndRenew(_ progress: inout Progress) throws(CommandError) -> CARecord.Host {
+        let record = try withFolder { () throws(CommandError) in
+            let copy = try folder.record()
+            // A member that catches up passes through records that are older than its copy.
+            guard let stored = progress.stored, !stored.isEmpty, !stored.accepts(seed: copy),
+                stored.timeline != copy.timeline || stored.generation >= copy.generation
+            else {
+                try folder.follow(copy)
+                return copy
+            }
+            try folder.follow(stored)
+            if !progress.members.isEmpty { try folder.store(progress.members) }
+            return stored
+        }
+        let pins = record.authorities.map(\.pin)
+        var keys = try folder.caKeys().filter { pins.contains($0.publicKey.pin) }
+        view.withLock { $0 = View(record: record, keys: keys.map(\.pem).joined()) }
+        let others = progress.members.filter { $0.name != configuration.name }
+        for url in others.flatMap(\.peerURLs).compactMap(EndpointURL.init(valid:))
+        where keys.count < pins.count {
+            let pem = String(
+                decoding: client.sendRequest(url, .caKeysRequest, []) ?? [], as: UTF8.self)
+            try withFolder { () throws(CommandError) in try folder.add(keys: pem, among: pins) }
+            keys = try folder.caKeys().filter { pins.contains($0.publicKey.pin) }
+            view.withLock { $0.keys = keys.map(\.pem).joined() }
+        }
+        progress.nextRenewal = try withFolder { () throws(CommandError) in
+            try Self.renew(configuration, logger)
+        }
+        let pin = try folder.key(of: .member).publicKey.pin
+        guard record.hosts.contains(where: { $0.pin == pin }) else {
+            throw .refused(
+                "the cluster has not recorded this host's key: replace it with \"martlet join\"")
+        }
+        guard keys.count == pins.count else {
+            throw .refused("no member has sent the new CA's key yet")
+        }
+        return .with {
+            ($0.name, $0.pin, $0.holds) = (configuration.name, pin, pins)
+            $0.issuer = record.memberIssuer?.pin ?? ""
+        }
+    }
+
+    /// What the cluster has to learn from this member; nil if nothing.
+    private func request(for record: CARecord, _ progress: Progress) -> CARequest? {
+        guard let stored = progress.stored else { return nil }
+        if stored.accepts(seed: record) {
+            return .with { ($0.action, $0.record) = (.seed, record.withoutTokens) }
+        }
+        guard let (host, since) = progress.own, MonotonicClock.now >= since, stored == record,
+            !stored.hosts.contains(host)
+        else { return nil }
+        return .with { ($0.action, $0.host) = (.acknowledge, host) }
+    }
+
+    func withFolder<Result>(_ body: () throws(CommandError) -> Result) throws(CommandError)
+        -> Result
+    {
+        folderLock.lock()
+        defer { folderLock.unlock() }
+        return try body()
+    }
+}
