@@ -8,15 +8,16 @@
 # Belongs here: what a user does and sees. Never here: how the server behaves (Tests/Conformance).
 set -euo pipefail
 PACKAGES=$(cd "${MARTLET_PACKAGES:-$(dirname "$0")/../.build/packages}" && pwd)
-TRIALS=${MARTLET_TRIALS:-martlet etcd places martlet_cluster etcd_cluster}
+TRIALS=${MARTLET_TRIALS:-martlet etcd places martlet_cluster etcd_cluster managed}
 MIRROR=${MARTLET_MIRROR:-http://deb.debian.org/debian}
 UBUNTU=${MARTLET_UBUNTU_MIRROR:-http://archive.ubuntu.com/ubuntu}
 [ $# -gt 0 ] || set -- bookworm trixie
 [ "$(id -u)" = 0 ] || { echo 'try.sh must run as root, because it creates root file systems' >&2; exit 1; }
-apt-get -qq -o DPkg::Lock::Timeout=300 install -y --no-install-recommends debootstrap systemd-container skopeo umoci >/dev/null
+apt-get -qq -o DPkg::Lock::Timeout=300 install -y --no-install-recommends debootstrap systemd-container skopeo umoci \
+  iproute2 >/dev/null
 WORK=$(mktemp -d /var/tmp/martlet-try.XXXXXX)
 ROOTS=${MARTLET_ROOTS:-$WORK}
-trap '[ $? = 0 ] || cat "$WORK/log" >&2; halt; rm -rf "$WORK"' EXIT
+trap '[ $? = 0 ] || cat "$WORK/log" >&2; halt_hosts; halt; rm -rf "$WORK"' EXIT
 CLEAN=(env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive ETCDCTL_API=3)
 process= began=0
 
@@ -193,6 +194,7 @@ try_places() { # etcd's data where its owner put it
 }
 
 . "$(dirname "$0")/try-cluster.sh"
+. "$(dirname "$0")/try-managed.sh"
 
 for suite; do
   [ -d "$ROOTS/$suite" ] || make_root >"$WORK/log" 2>&1
