@@ -84,6 +84,7 @@ import Testing
             #expect(method.access.requirement == .nothing)
         case .moveLeader: #expect(call.status == EtcdError.badLeaderTransferee.status)
         case .watch: #expect(call.status?.code == .unavailable)
+        case .ca: #expect(!waited && call.status?.code == .failedPrecondition)
         default: #expect(call.status?.message == EtcdError.userNameEmpty.rawValue)
         }
     }
