@@ -63,8 +63,8 @@ def test_a_restored_member_begins_as_martlet(
         server.start()
         with Client(server.endpoint) as client:
             assert everything(client) == keys
-            # Only a member that ran has told its name.
-            assert [m[::2] for m in members(client)] == [m[::2] for m in expected]
+            # Only a member that ran has told its name. A sole member corrects the restore's default peer URL.
+            assert [m[::2] for m in members(client)] == [(expected[0][0], [f"http://127.0.0.1:{server.peer_port}"])]
             client.put(b"after", b"1")
 
 
