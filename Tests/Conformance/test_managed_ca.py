@@ -5,9 +5,6 @@ Belongs here: renewal, applications, rotation and adoption. Never here: tokens a
 
 import shutil
 import subprocess
-import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 
 import grpc
 import pytest
@@ -17,6 +14,7 @@ from launch.processes import clean_environment, wait_until
 from managed_hosts import DAY, application, credentials, openssl
 from migration import martlet, tool
 from schema import pb
+from traffic import reconnecting_writers
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
 
@@ -24,28 +22,8 @@ YEAR = 365 * DAY
 ADMINISTRATOR = ("PERMISSION_DENIED", "etcdserver: permission denied: this needs the administrator's certificate")
 
 
-@contextmanager
-def load(hosts, identity=lambda: None):
-    """Writes to each host, each time on a new connection with the current files. No write may fail."""
-    done = threading.Event()
-
-    def write(host):
-        count = 0
-        while not done.wait(0.05):
-            with host.client(identity()) as client:
-                client.put(host.name.encode(), b"%d" % count)
-            count += 1
-        return count
-
-    with ThreadPoolExecutor() as pool:
-        writers = [pool.submit(write, host) for host in hosts]
-        try:
-            yield
-        finally:
-            done.set()
-        counts = [writer.result() for writer in writers]
-        print(f"{sum(counts)} writes, none failed")
-        assert min(counts) > 0
+def load(hosts, identity):
+    return reconnecting_writers(hosts, lambda host: host.client(identity()))
 
 
 def flags_of(folder, host):

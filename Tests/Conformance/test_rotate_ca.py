@@ -7,9 +7,6 @@ from __future__ import annotations
 
 import random
 import shutil
-import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 
 import grpc
 import pytest
@@ -18,6 +15,7 @@ from client import Client
 from cluster import wait_until
 from init_hosts import files
 from migration import martlet
+from traffic import reconnecting_writers
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
 
@@ -33,28 +31,8 @@ def take_step(hosts, *words):
     wait_until(lambda: rotate(hosts, *words, "--clients-updated").returncode == 0, words[0])
 
 
-@contextmanager
 def load(hosts):
-    """Writes to each member, each time on a new connection with the client's current files. No write may fail."""
-    done = threading.Event()
-
-    def write(host):
-        count = 0
-        while not done.wait(0.05):
-            with hosts.client(host) as client:
-                client.put(host.name.encode(), b"%d" % count)
-            count += 1
-        return count
-
-    with ThreadPoolExecutor() as pool:
-        writers = [pool.submit(write, host) for host in hosts.all]
-        try:
-            yield
-        finally:
-            done.set()
-        counts = [writer.result() for writer in writers]
-        print(f"{sum(counts)} writes, none failed")
-        assert min(counts) > 0
+    return reconnecting_writers(hosts.all, hosts.client)
 
 
 def restart_all(hosts):

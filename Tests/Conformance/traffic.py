@@ -8,7 +8,10 @@ from __future__ import annotations
 import itertools
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from typing import Any
 
 from client import Client
 from cluster import wait_until
@@ -74,3 +77,27 @@ class Traffic:
         found = client.prefix(b"/traffic/").kvs
         assert {kv.key: kv.create_revision for kv in found if kv.version == 1} == self.written
         assert client.get(b"/lock").lease == self.lease
+
+
+@contextmanager
+def reconnecting_writers(hosts: list[Any], connect: Callable[[Any], Client]) -> Iterator[None]:
+    """Writes to each host, each time on a new connection with the current files. No write may fail."""
+    done = threading.Event()
+
+    def write(host: Any) -> int:
+        count = 0
+        while not done.wait(0.05):
+            with connect(host) as client:
+                client.put(host.name.encode(), b"%d" % count)
+            count += 1
+        return count
+
+    with ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write, host) for host in hosts]
+        try:
+            yield
+        finally:
+            done.set()
+        counts = [writer.result() for writer in writers]
+        print(f"{sum(counts)} writes, none failed")
+        assert min(counts) > 0
