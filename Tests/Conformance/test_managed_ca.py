@@ -140,7 +140,8 @@ def test_a_rotation_under_load_needs_no_copied_file(managed):
     words = first.invite()
     third.member.stop()
     with load(hosts[:2], lambda: application(shop)):
-        first.refused("ca", "rotate", "--wait=3s", saying="waits for n3")
+        wait_until(lambda: "waits for n3:" in first.run("ca", "rotate", "--wait=1s", status=1).stderr,
+                   "only the stopped member is awaited")
         third.start()
         assert "folder of: shop" in second.run("ca", "rotate").stdout
         second.refused("ca", "rotate", "--clients-updated", saying="would be locked out: shop")
