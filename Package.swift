@@ -161,7 +161,7 @@ let package = Package(
             name: "Backup",
             dependencies: [
                 "Offline", "Settings", "Member", "Machine", "Raft", "Storage", "Etcd", "Bolt",
-                "Formatting", "BinarySearch",
+                "Formatting", "BinarySearch", "COpenSSL",
             ],
             path: "Sources/Backup", swiftSettings: strict),
         // Follows a source cluster. It is deterministic: the server and the tests supply time and connections.

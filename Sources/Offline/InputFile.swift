@@ -150,7 +150,14 @@ package final class InputFile: BoltSource {
         return UnsafeRawBufferPointer(chunk)
     }
 
-    func bytes(at offset: UInt64, _ count: Int) throws(CommandError) -> [UInt8] {
+    /// Whether the file begins like one in the age format.
+    package func isEncrypted() throws(CommandError) -> Bool {
+        let magic = Array("age-encryption.org/".utf8)
+        guard byteCount >= magic.count else { return false }
+        return try bytes(at: 0, magic.count) == magic
+    }
+
+    package func bytes(at offset: UInt64, _ count: Int) throws(CommandError) -> [UInt8] {
         let buffer = BoltBuffer(byteCount: count)
         defer { withExtendedLifetime(buffer) {} }
         return Array(try chunk(at: offset, count, in: buffer))

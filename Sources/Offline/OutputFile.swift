@@ -9,7 +9,8 @@ package import Storage
 
 /// A file being written; it is deleted with this object unless `finish` succeeded.
 package final class OutputFile {
-    package let path: String
+    /// The final name, which may change within its directory until `finish`.
+    package var path: String
     private let disk: any Disk
     private let file: any DiskFile
     private let scratch: String

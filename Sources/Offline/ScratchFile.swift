@@ -22,7 +22,7 @@ package final class ScratchFile {
     /// - Parameters:
     ///   - siblingPath: the file is created next to this path, unless TMPDIR is set.
     ///   - keepsName: true to defer the unlink, so that a reader can reopen the file by name.
-    init(
+    package init(
         for source: String, beside siblingPath: String, keepsName: Bool = false
     ) throws(CommandError) {
         let (descriptor, name) = try Self.create(for: source, beside: siblingPath)
@@ -72,7 +72,7 @@ package final class ScratchFile {
         getenv(name).map { String(cString: $0) }.flatMap { $0.isEmpty ? nil : $0 }
     }
 
-    func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(CommandError) {
+    package func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(CommandError) {
         guard let position = off_t(exactly: offset) else {
             throw .corrupt(file: source, reason: "it puts a page at offset \(offset)")
         }
@@ -103,7 +103,7 @@ package final class ScratchFile {
     }
 
     /// Stops writing and transfers the descriptor to an `InputFile`.
-    consuming func intoInputFile() throws(CommandError) -> InputFile {
+    package consuming func intoInputFile() throws(CommandError) -> InputFile {
         isHandedOff = true
         return try InputFile(descriptor, of: source, reopeningPath: name ?? source)
     }

@@ -25,7 +25,17 @@ package struct SnapshotFile {
     private static let sectorBytes: UInt64 = 512
 
     package init(path: String) throws(CommandError) {
-        file = try InputFile.decompressed(path)
+        try self.init(try InputFile.decompressed(path))
+    }
+
+    package init(_ file: InputFile) throws(CommandError) {
+        let path = file.path
+        guard try !file.isEncrypted() else {
+            throw .refused(
+                "\(path) is encrypted: restore it with \"martlet snapshot restore\", or decrypt it with age"
+            )
+        }
+        self.file = file
         var trailer: [UInt8]?
         if file.byteCount % Self.sectorBytes == UInt64(Self.checksumBytes) {
             let end = file.byteCount - UInt64(Self.checksumBytes)
