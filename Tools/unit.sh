@@ -27,6 +27,7 @@ status=0
   echo planted-archive OperatorModelTests/plantedBugs MARTLET_PLANT=1
   echo planted-standby StandbySimulationTests/plantedBugs MARTLET_PLANT=1
   echo planted-ca CAModelTests/plantedBugs MARTLET_PLANT=1
+  echo planted-config ConfigModelTests/plantedBugs MARTLET_PLANT=1
   echo planted-harness HarnessExampleTests MARTLET_PLANT=1
   awk '{ print $2, "^" $2 "[.]" }' <<<"$modules"
 } | xargs -L 1 -P $(($(nproc) + 1)) bash -c 'run "$@"' bash || status=1

@@ -9,12 +9,14 @@ extension Command {
 
     // The compiler that cross-builds for arm64 cannot type-check a long chain of concatenations.
     private static let groups: [[Command]] = [
-        [StatusCommand.command, TopCommand.command, ShellCommand.command, CheckCommand.command],
-        [CreateCommand.command, JoinCommand.command], TokenCommands.all, CACommands.all,
+        [StatusCommand.command, EventsCommand.command, TopCommand.command],
+        [ShellCommand.command, CheckCommand.command], ConfigCommands.all,
+        [CreateCommand.command, JoinCommand.command, ClusterRestoreCommand.command],
+        TokenCommands.all, CACommands.all,
         [EnvCommand.command, InitCommand.command], MembersCommand.all, CertCommand.all,
         QuotaCommands.all,
         [SnapshotSaveCommand.command, SnapshotStatusCommand.command, RestoreCommand.command],
-        BackupCommands.all, ClusterArchiveCommands.all,
+        BackupCommands.all, ClusterArchiveCommands.all, EncryptionCommands.all,
         [HistoryCommand.command, DiffCommand.command, UndoCommand.command],
         RelayCommands.all,
         [PromoteCommand.command, RollbackCommand.command, DemoteCommand.command],

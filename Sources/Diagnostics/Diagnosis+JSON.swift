@@ -104,7 +104,7 @@ extension Diagnosis {
         JSON([
             ("id", JSON(finding.kind.rawValue)), ("severity", JSON(finding.severity)),
             ("summary", JSON(finding.summary)), ("evidence", JSON(strings: finding.evidence)),
-            ("fix", JSON(finding.fix)),
+            ("fix", JSON(finding.fix)), ("since", JSON(finding.since?.timeText)),
         ])
     }
 }

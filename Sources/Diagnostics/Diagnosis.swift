@@ -50,7 +50,7 @@ package struct Finding {
         case clockSkew = "clock-skew"
         case desiredSize = "desired-size"
         case noBackups = "no-backups"
-        case archive
+        case archive, replaced
         case standbyLag = "standby-lag"
         case standbyStopped = "standby-stopped"
         case standbyFlags = "standby-flags"
@@ -78,6 +78,8 @@ package struct Finding {
     package let summary: String
     package var evidence: [String]
     package let fix: String
+    /// When the condition began, in seconds since 1970; nil if no event says so.
+    package var since: Int64?
 
     init(_ kind: Kind, _ impact: Impact, _ summary: String, evidence: [String], fix: String) {
         (self.kind, self.impact, self.summary) = (kind, impact, summary)
@@ -105,7 +107,9 @@ package struct Diagnosis {
         all += survey.storageFindings + survey.memoryFindings + survey.operationFindings
         all += survey.archiveFindings + survey.memberFindings + survey.standbyFindings
         all += survey.quotaRuleFindings + survey.healthFindings + survey.voteFindings
-        all += survey.caFindings
+        all += survey.caFindings + survey.configFindings
+        // The advice for a conflict in the archive would make a replaced cluster the one that is restored.
+        if all.contains(where: { $0.kind == .replaced }) { all.removeAll { $0.kind == .archive } }
         // Report logged errors only if every other finding is just a risk; a more severe finding may explain them.
         if all.allSatisfy({ $0.impact == .risk }) { all += survey.loggedErrors }
         all += survey.restartFindings
@@ -115,6 +119,7 @@ package struct Diagnosis {
         for index in all.indices {
             all[index].evidence = all[index].evidence.map(survey.addingMemberNames)
         }
+        all = survey.addingStarts(to: all)
         findings = [.critical, .degradation, .risk].flatMap { (impact: Finding.Impact) in
             all.filter { $0.impact == impact && !ignored.contains($0.kind) }
         }
@@ -212,8 +217,11 @@ extension MemberReport {
 extension LeaderChange {
     /// Why the former leader's term ended.
     package func causeText(in survey: Survey) -> String {
-        let name = survey.name(of: former)
-        return switch Cause(rawValue: cause) {
+        causeText(former: survey.name(of: former))
+    }
+
+    package func causeText(former name: String) -> String {
+        switch Cause(rawValue: cause) {
         case .transfer: "leadership transfer" + (reason.isEmpty ? "" : " (\(reason))")
         case .connectionClosed: "\(name) crashed or closed its connections"
         case .missedHeartbeats: "missed heartbeats of \(name)"

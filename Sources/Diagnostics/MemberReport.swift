@@ -115,6 +115,9 @@ package struct MemberReport: FieldMessage {
     /// Nil unless the member manages a CA.
     package var ca: CAReport?
     package var expiringClients: [ExpiringClient] = []
+    /// This and `events` are nil if the member's release does not report them.
+    package var config: ConfigReport?
+    package var events: EventLog?
 
     /// Nil if the member's release does not report it.
     package var state: ServiceState? {
@@ -211,6 +214,8 @@ package struct MemberReport: FieldMessage {
         try fields.field(53, &failureDomain)
         try fields.field(54, &ca)
         try fields.field(55, &expiringClients)
+        try fields.field(56, &config)
+        try fields.field(57, &events)
     }
 }
 

@@ -23,8 +23,8 @@ package struct SpaceHistory: Sendable {
     /// A forecast reaches at most this many times as far ahead as the growth was observed.
     private static let extrapolationMax = 100.0
 
-    private let quotaBytes: Int64?
-    private let compactsAutomatically: Bool
+    package var quotaBytes: Int64?
+    package var compactsAutomatically: Bool
     private var samples: [Sample] = []
     private var disks: [DiskReport] = []
 

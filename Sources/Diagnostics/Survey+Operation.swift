@@ -146,20 +146,21 @@ extension Survey {
             ("failure detection", \.failureDetection),
             ("automatic compaction", { $0.has(.compactsAutomatically) ? "on" : "off" }),
         ]
-        let evidence = settings.filter { setting in
-            Set(known.map { setting.value($0.report) }).count > 1
-        }
-        .flatMap { setting in
-            known.map { "\(setting.name) of \($0.name): \(setting.value($0.report))" }
-        }
+        let evidence =
+            settings.filter { setting in
+                Set(known.map { setting.value($0.report) }).count > 1
+            }
+            .flatMap { setting in
+                known.map { "\(setting.name) of \($0.name): \(setting.value($0.report))" }
+            } + differingValues
         guard !evidence.isEmpty else { return nil }
         return Finding(
             .mixedSettings, .risk,
             "Settings differ, so the cluster's behavior depends on which member leads.",
             evidence: evidence,
             fix:
-                "Give all members the same --quota-backend-bytes, --heartbeat-interval, --election-timeout, "
-                + "--martlet-failover-* and --auto-compaction-retention, and restart one at a time."
+                "Set the quota, the history retention and the backups once, with \"martlet config set\". Give all "
+                + "members the same other flags and key file, and restart one at a time."
         )
     }
 

@@ -147,7 +147,7 @@ extension Survey {
                         + "compaction for \(Units.duration(seconds: age))."
             ],
             fix:
-                "Set --auto-compaction-retention=1h on all members, or run \"etcdctl compaction \(report.revision)\"."
+                "Run \"martlet config set auto-compaction-retention=1h\", or \"etcdctl compaction \(report.revision)\"."
         )
     }
 

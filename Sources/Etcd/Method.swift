@@ -18,7 +18,7 @@ package enum Method: Int, CaseIterable, Sendable {
     case rangeStream, downgrade
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
-    case query, format, report, changes, archive, scale, bundle, standby, quota, ca
+    case query, format, report, changes, archive, scale, bundle, standby, quota, ca, config
 
     /// The HTTP/2 `:path` of the method.
     package var path: String {
@@ -86,6 +86,7 @@ package enum Method: Int, CaseIterable, Sendable {
         case .standby: "/martletpb.Cluster/Standby"
         case .quota: "/martletpb.Storage/Quota"
         case .ca: "/martletpb.Cluster/CA"
+        case .config: "/martletpb.Cluster/Config"
         }
     }
 
@@ -122,6 +123,8 @@ package enum Method: Int, CaseIterable, Sendable {
             .defragment, .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .format, .report,
             .archive, .scale, .bundle, .standby, .quota, .ca:
             64 << 10
+        // The credentials for a bucket may include a system's whole CA bundle.
+        case .config: 320 << 10
         default: nil
         }
     }

@@ -298,6 +298,12 @@ extension Configuration {
         if !backup.isContinuous {
             try refuse(["rpo", "retention"], without: "--martlet-backup-continuous")
         }
+        if !backup.keyFile.isEmpty, !caDirectory.isEmpty {
+            throw .conflict(
+                text:
+                    "--martlet-backup-key-file is for clusters without a managed CA: run \"martlet backup encrypt\""
+            )
+        }
         if backup.bucket == nil { try refuse(["s3-encryption"], without: "--martlet-backup-s3") }
         if ![.kms, .dualLayerKMS].contains(backup.encryption) {
             try refuse(["s3-kms-key"], without: "--martlet-backup-s3-encryption=aws:kms")

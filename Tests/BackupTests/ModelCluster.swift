@@ -99,7 +99,8 @@ final class ModelCluster {
         )
         settings.startSecond = clocks.read(member).second
         let archiver = Archiver(
-            settings, store: place, pages: world[member].pages, log: world[member].log,
+            settings, store: place.opened(place), pages: world[member].pages,
+            log: world[member].log,
             seed: generator.next()
         ) { [unowned self] event in
             if case .gap = event { gapCount += 1 }

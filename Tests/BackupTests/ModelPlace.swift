@@ -48,6 +48,15 @@ final class ModelPlace: ArchiveStore {
             return file.bytes
         }
 
+        /// The paths of the files that are not in the age format.
+        var plainFiles: [String] {
+            folders.flatMap { folder, files in
+                files.filter { !$0.value.bytes.starts(with: AgeHeader.magic) }.map {
+                    folder + $0.key
+                }
+            }.sorted()
+        }
+
         func createFolder(_ path: String) { folders[path] = folders[path] ?? [:] }
 
         func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError) {
@@ -73,7 +82,15 @@ final class ModelPlace: ArchiveStore {
     /// The directory beneath the mount point, while it is unmounted.
     var underlying: Volume?
 
+    /// None for a plain archive.
+    var keys: [RecoveryKey] = []
+
     init(_ time: ModelTime) { volume = Volume(time) }
+
+    /// The mount point or a volume, as a member or a command uses it.
+    func opened(_ store: any ArchiveStore) -> any ArchiveStore {
+        keys.isEmpty ? store : EncryptedArchive(store, keys: keys)
+    }
 
     private var current: Volume { underlying ?? volume }
 

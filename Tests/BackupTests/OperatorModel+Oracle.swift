@@ -17,11 +17,12 @@ extension OperatorModel {
     )? {
         let target: ArchiveTarget
         do throws(CommandError) {
-            target = try ArchiveCatalog(place.volume).resolve(point, on: timeline)
+            target = try ArchiveCatalog(place.opened(place.volume)).resolve(point, on: timeline)
         } catch .refused {
             return nil
         }
-        let rebuild = try ArchiveRebuild(from: place.volume, beside: ScratchFile.systemSiblingPath)
+        let rebuild = try ArchiveRebuild(
+            from: place.opened(place.volume), beside: ScratchFile.systemSiblingPath)
         rebuild.isQuiet = true
         _ = try rebuild.run(to: target)
         return (target, rebuild)
@@ -43,6 +44,9 @@ extension OperatorModel {
             !mayRetentionBeShort
         {
             throw ModelFailure("retention removed log that was \(age) s old")
+        }
+        if !place.keys.isEmpty, let file = place.volume.plainFiles.first {
+            throw ModelFailure("\(file) is not encrypted")
         }
         guard !isCopyUnnoticed else { return }
         if let value = try restoredValue(at: nil) {

@@ -48,6 +48,8 @@ final class OperatorModel {
     init(seed: UInt64) throws {
         var generator = SeededGenerator(seed: seed)
         place = ModelPlace(time)
+        // Keys and nonces are random, but no decision depends on them, and the sizes of files do not.
+        if seed % 3 == 0 { place.keys = [try RecoveryKey()] }
         isPerMember = generator.next() % 5 == 0
         production = try ModelCluster(
             generator.next() % 3 == 0 ? 3 : 1,

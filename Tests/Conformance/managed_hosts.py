@@ -19,6 +19,7 @@ import grpc
 from client import Client
 from launch.network import Network
 from launch.processes import Process, clean_environment, wait_until
+from migration import tool
 from server import binary
 from shims import shim
 
@@ -38,6 +39,13 @@ def openssl(*words: object) -> str:
     return subprocess.run(["openssl", *map(str, words)], capture_output=True, text=True, check=True).stdout
 
 
+def etcdctl(host: ManagedHost, *words: str) -> str:
+    """Runs etcdctl with the variables that `martlet env` prints."""
+    script = host.run("env").stdout + 'exec "$@"'
+    return subprocess.run(["sh", "-c", script, "sh", tool("etcdctl-3.5"), *words], env=clean_environment(),
+                          capture_output=True, text=True, check=True).stdout
+
+
 class ManagedHost:
     def __init__(self, site: Site) -> None:
         self.site, self.node = site, site.network.add()
@@ -54,14 +62,15 @@ class ManagedHost:
         return [*self.site.network.launcher(self.node), "sh", "-c", script, "sh", str(self.folder), str(binary()),
                 *map(str, words)]
 
-    def run(self, *words: object, status: int | None = 0, stdin: str = "") -> Done:
-        done = subprocess.run(self.line(*words), env=self.environment, input=stdin, capture_output=True, text=True,
-                              timeout=150)
+    def run(self, *words: object, status: int | None = 0, stdin: str = "",
+            variables: dict[str, str] | None = None) -> Done:
+        done = subprocess.run(self.line(*words), env=self.environment | (variables or {}), input=stdin,
+                              capture_output=True, text=True, timeout=150)
         assert status is None or done.returncode == status, f"{words}: {done.stdout}{done.stderr}"
         return done
 
-    def refused(self, *words: object, saying: str, status: int = 1) -> None:
-        text = self.run(*words, status=status).stderr
+    def refused(self, *words: object, saying: str, status: int = 1, **more: Any) -> None:
+        text = self.run(*words, status=status, **more).stderr
         assert saying in text, text
 
     def document(self, *words: object) -> Any:

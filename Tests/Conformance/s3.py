@@ -96,7 +96,9 @@ class Request(BaseHTTPRequestHandler):
                 return self.refuse(404, "NoSuchKey")
             if "Range" not in self.headers:
                 return self.answer(200, bucket.objects[name])
-            self.answer(206, "-", Content_Range=f"bytes 0-0/{len(bucket.objects[name])}")
+            first, last = map(int, self.headers["Range"].removeprefix("bytes=").split("-"))
+            part, size = bucket.objects[name][first:last + 1], len(bucket.objects[name])
+            self.answer(206, part, Content_Range=f"bytes {first}-{first + len(part) - 1}/{size}")
         elif self.command == "DELETE":
             bucket.uploads.pop(upload)
             self.answer(204)
@@ -124,7 +126,7 @@ class Request(BaseHTTPRequestHandler):
 class Bucket:
     """Everything that was stored, by bucket and name."""
 
-    def __init__(self, key: str, secret: str) -> None:
+    def __init__(self, key: str, secret: str, host: str = "127.0.0.1") -> None:
         self.key, self.secret = key, secret
         self.objects: dict[str, bytes] = {}
         self.uploads: dict[str, dict[int, bytes]] = {}
@@ -136,10 +138,10 @@ class Bucket:
         self.faults: dict[str, list[tuple[int, str]]] = {}  # status and body of the next responses to a step
         self.interim = b""  # sent before each response
         self.lock = threading.Lock()
-        self.server = ThreadingHTTPServer(("127.0.0.1", 0), Request)
+        self.server = ThreadingHTTPServer((host, 0), Request)
         self.server.socket.listen(64)
         self.server.bucket = self
-        self.url = f"http://127.0.0.1:{self.server.server_port}"
+        self.url = f"http://{host}:{self.server.server_port}"
 
     def listing(self, prefix: str, query: dict[str, str]) -> str:
         """A page of ListObjectsV2 with the delimiter "/"; pages are short, so that clients have to continue."""

@@ -10,9 +10,9 @@ import grpc
 import pytest
 
 from client import rejected
-from launch.processes import clean_environment, wait_until
-from managed_hosts import DAY, application, credentials, openssl
-from migration import martlet, tool
+from launch.processes import wait_until
+from managed_hosts import DAY, application, credentials, etcdctl, openssl
+from migration import martlet
 from schema import pb
 from traffic import reconnecting_writers
 
@@ -29,13 +29,6 @@ def load(hosts, identity):
 def flags_of(folder, host):
     return [f"--endpoints=https://{host.address}:2379", f"--cacert={folder}/ca.pem", f"--cert={folder}/client.pem",
             f"--key={folder}/client.key"]
-
-
-def etcdctl(host, *words):
-    """Runs etcdctl with the variables that `martlet env` prints."""
-    script = host.run("env").stdout + 'exec "$@"'
-    return subprocess.run(["sh", "-c", script, "sh", tool("etcdctl-3.5"), *words], env=clean_environment(),
-                          capture_output=True, text=True, check=True).stdout
 
 
 def serves_its_file(host):

@@ -40,8 +40,8 @@ SWIFT_NAMES = {
     "martletpb.ScaleResponse": "DeclareMembersResponse",
     "martletpb.Member": "WireMember",
 }
-# The server does not decode the two requests, and the other two have decoding loops of their own.
-WITHOUT_VISITOR = {"ReportRequest", "BundleRequest", "QueryPart", "IntegerList"}
+# The server does not decode the request, and the other two have decoding loops of their own.
+WITHOUT_VISITOR = {"BundleRequest", "QueryPart", "IntegerList"}
 NESTED_STRUCT = re.compile(r"^(?:package )?struct .*?^}", re.M | re.S)
 
 Call = Callable[..., Any]
@@ -245,7 +245,9 @@ def test_ca(call: Call, pb: ModuleType, managed: Site) -> None:
             "-addext", "extendedKeyUsage=serverAuth")
     fields = {"signing_request": (folder / "der").read_bytes(), "seconds": 10**8, "now": 1}
     with member.client(application(folder)) as client:
-        response = call(client, "CA", action="RENEW", name="shop", **fields)
+        # The member refuses as lagging until it has read the record with the new application.
+        response = wait_until(lambda: not (found := call(client, "CA", action="RENEW", name="shop", **fields))
+                              .is_transient and found, "the renewal")
         for action in pb.CARequest.Action.keys():
             for name in "root", "till", member.name:
                 with pytest.raises(grpc.RpcError, match="administrator's certificate"):
@@ -255,6 +257,17 @@ def test_ca(call: Call, pb: ModuleType, managed: Site) -> None:
     text = openssl("x509", "-in", folder / "renewed", "-text")
     assert re.search("Subject: .*CN ?= ?shop", text) and "Server Authentication" not in text
     assert member.address not in text
+
+
+def test_config(call: Call, start: Callable[..., tuple[Server, Client]]) -> None:
+    _, client = start()
+    change = {"id": 7, "values": [{"name": "quota-backend-bytes", "text": "1Gi", "number": 1}]}
+    record = call(client, "Config", action="PROPOSE", change=change).record
+    assert (record.last_change, record.values[0].number) == (7, 1 << 30)
+    # A client cannot claim to be the administrator, nor respond for a member.
+    change = {"id": 8, "generation": 1, "backup": {"values": [{"name": "backup-keep", "text": "1"}]}}
+    assert "only from flags" in call(client, "Config", action="PROPOSE", change=change, is_verified=True).refusal
+    assert call(client, "Config", action="RESPOND", change=change).refusal
 
 
 def test_bundle(call: Call, start: Callable[..., tuple[Server, Client]]) -> None:

@@ -91,6 +91,11 @@ def test_in_a_browser(tmp_path):
         wait_until(lambda: "n1 crashed" in browser.text() and "n1 is down" in browser.text(), "the failure")
         assert browser.evaluate("document.querySelectorAll('#picture line.bad').length") == 2
         assert browser.evaluate("getComputedStyle(document.querySelector('td .figure')).whiteSpace") == "nowrap"
+        outage = """document.querySelector('#timeline svg[aria-label="Events of n1"] rect.bad')"""
+        wait_until(lambda: browser.evaluate(f"{outage}?.getBoundingClientRect().width ?? 0") > 10, "a growing bar")
+        assert "is unreachable from" in browser.evaluate(f"{outage}.textContent")
+        assert browser.evaluate("document.querySelectorAll('#timeline svg').length") >= 3
+        assert "Since: " in browser.text() and "ongoing" in browser.text()
         backgrounds = set()
         for width in 1100, 360:
             for scheme in "light", "dark":

@@ -28,7 +28,7 @@ trap 'rm -rf "$WORK"' EXIT
 missing=()
 for pair in ip:iproute2 h2load:nghttp2-client curl:curl sqlite3:sqlite3 openssl:openssl dh:debhelper \
   haproxy:haproxy dnsmasq:dnsmasq-base jq:jq btrfs:btrfs-progs systemd-sysusers:systemd adduser:adduser \
-  nft:nftables; do
+  nft:nftables age:age; do
   command -v "${pair%%:*}" >/dev/null || missing+=("${pair#*:}")
 done
 python3 -c 'import ensurepip, venv' 2>/dev/null || missing+=(python3-venv)

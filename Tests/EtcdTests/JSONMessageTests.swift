@@ -266,7 +266,7 @@ struct JSONMessageTests {
             let isRPCOnly =
                 [
                     .rangeStream, .query, .format, .report, .changes, .archive, .scale, .bundle,
-                    .standby, .quota, .ca,
+                    .standby, .quota, .ca, .config,
                 ]
                 .contains(method)
                 || method.path.hasPrefix("/grpc.health.v1.Health/")

@@ -208,9 +208,9 @@ import Testing
     @Test("quota: without a quota the usage ratio is negative, and triggers no alert")
     func noQuota() {
         let metrics = make()
-        metrics.server.setQuota(nil)
+        metrics.server.bindQuota { nil }
         #expect(lines(metrics).contains("etcd_server_quota_backend_bytes -1"))
-        metrics.server.setQuota(1 << 30)
+        metrics.server.bindQuota { 1 << 30 }
         #expect(lines(metrics).contains("etcd_server_quota_backend_bytes 1073741824"))
     }
 

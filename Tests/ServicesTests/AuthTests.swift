@@ -33,7 +33,7 @@ import Testing
             Set(root) == [
                 .compact, .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .defragment,
                 .hash, .hashKV, .snapshot, .moveLeader, .downgrade, .query, .format, .archive,
-                .scale, .bundle, .standby, .quota, .authEnable,
+                .scale, .bundle, .standby, .quota, .config, .authEnable,
                 .authDisable,
                 .userAdd,
                 .userList, .userDelete, .userChangePassword, .userGrantRole, .userRevokeRole,

@@ -77,7 +77,8 @@ import Testing
         enableAuthAndWriteSecret(rig)
         #expect(!call.messages.contains { $0.contains(Self.secret) })
         switch method {
-        case .status, .hash, .hashKV, .defragment, .downgrade, .report, .bundle, .healthCheck,
+        case .status, .hash, .hashKV, .defragment, .downgrade, .report, .bundle, .config,
+            .healthCheck,
             .healthList:
             #expect(!waited, "it responds from the state that it was checked on")
         case .authStatus, .authenticate, .healthWatch:

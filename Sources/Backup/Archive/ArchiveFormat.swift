@@ -219,7 +219,8 @@ struct WriterMark: FieldMessage {
             return try ArchiveFile.read(chain.path + name, from: store) as WriterMark
         } catch .missing {
             return nil
-        } catch .corrupt {
+        } catch {
+            guard error.isFileError else { throw error }
             return .empty
         }
     }

@@ -50,6 +50,7 @@ package struct ArchiveMonitor: Sendable {
     package mutating func noteWriting(_ progress: ArchiveProgress, completeAt moment: Tick?) {
         let revision = progress.hash == 0 ? known.revision : progress.revision
         (isWriter, isExpected, leaderSendsNoReports, known) = (true, true, false, progress)
+        lacksFlags = false
         (known.writer, known.revision) = (member.rawValue, revision)
         if let moment { completeAt = max(completeAt, moment) }
     }

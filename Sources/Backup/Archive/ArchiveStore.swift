@@ -49,6 +49,8 @@ extension ArchiveStore {
 package enum ArchiveError: Error, Equatable, CustomStringConvertible {
     case missing(file: String)
     case corrupt(file: String, reason: String)
+    /// The file may be intact, but it is encrypted with an unknown key.
+    case otherKey(file: String, reason: String)
     /// The directory or the bucket failed.
     case unavailable(String)
     /// The directory or the bucket is out of space.
@@ -61,6 +63,7 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
         switch self {
         case .missing(let file): "\(file) is missing"
         case .corrupt(let file, let reason): "\(file) is corrupt: \(reason)"
+        case .otherKey(let file, let reason): "this key does not open \(file): \(reason)"
         case .unavailable(let reason), .full(let reason): reason
         case .storage(let error): "\(error)"
         case .stopped: "the member is stopping"
@@ -70,7 +73,7 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
     /// Whether the error affects only one file, so that other files may still be usable.
     package var isFileError: Bool {
         switch self {
-        case .missing, .corrupt: true
+        case .missing, .corrupt, .otherKey: true
         case .unavailable, .full, .storage, .stopped: false
         }
     }

@@ -26,6 +26,11 @@ package struct ScheduledBackup: Equatable {
         (self.path, self.timeline, self.revision, self.second) = (path, timeline, revision, second)
     }
 
+    /// The file's name, without its directory or prefix.
+    package var name: String { String(path.split(separator: "/").last ?? "") }
+
+    package var isEncrypted: Bool { BackupName(name)?.isEncrypted == true }
+
     /// The timeline from which the backup's cluster was restored, 0 for none; nil if the file is not locally readable.
     func parent() -> UInt64? {
         guard InputFile.isFile(path) else { return nil }

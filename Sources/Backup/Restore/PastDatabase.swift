@@ -29,10 +29,10 @@ package final class PastDatabase {
     }
 
     /// Verifies and opens a backup or a snapshot; from an etcd snapshot, only the keys in `bounds` are loaded.
-    package static func open(_ path: String, for bounds: KeyBounds) throws(CommandError)
+    package static func open(_ snapshot: SnapshotFile, for bounds: KeyBounds) throws(CommandError)
         -> PastDatabase
     {
-        let snapshot = try SnapshotFile(path: path)
+        let path = snapshot.path
         guard snapshot.checksum != nil else {
             throw .refused(
                 "\(path) has no checksum at its end: it is truncated, or not a backup or snapshot. "

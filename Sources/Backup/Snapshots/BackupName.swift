@@ -2,6 +2,8 @@
 // Belongs here: formatting and parsing a name. Never here: file access.
 //
 //   martlet-cdf818194e3a8c32-20260102T030405Z-1234-5f3a9c01b2d4e6f7.db    cluster, UTC time, revision, incarnation
+//
+// An encrypted backup's name ends with ".db.age".
 
 internal import Etcd
 internal import Formatting
@@ -11,18 +13,20 @@ package struct BackupName: Equatable, Comparable {
     let clusterID: UInt64
     /// The creation time, such as "20260102T030405Z", which sorts chronologically.
     let time: String
-    package let revision: Int64
+    package internal(set) var revision: Int64
     /// Distinguishes clusters that were bootstrapped with the same flags (`MetaTable.Name.incarnation`); 0 if it is not
     /// assigned yet, in which case the name ends with the revision.
     package let incarnation: UInt64
+    package let isEncrypted: Bool
 
     private static let prefix = "martlet-"
-    private static let suffix = ".db"
     private static let timeLength = 16
 
     init(
-        clusterID: UInt64, at timestamp: WallTime, revision: Int64, incarnation: UInt64 = 0
+        clusterID: UInt64, at timestamp: WallTime, revision: Int64, incarnation: UInt64 = 0,
+        isEncrypted: Bool = false
     ) {
+        self.isEncrypted = isEncrypted
         self.clusterID = clusterID
         self.revision = revision
         self.incarnation = incarnation
@@ -31,8 +35,9 @@ package struct BackupName: Equatable, Comparable {
 
     /// Parses a file name; nil if the file is not a backup.
     package init?(_ text: String) {
-        guard text.hasPrefix(Self.prefix), text.hasSuffix(Self.suffix) else { return nil }
-        let parts = text.dropFirst(Self.prefix.count).dropLast(Self.suffix.count)
+        guard text.hasPrefix(Self.prefix) else { return nil }
+        isEncrypted = text.hasSuffix(".age")
+        let parts = text.dropFirst(Self.prefix.count).prefix { $0 != "." }
             .split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 3 || parts.count == 4, let cluster = UInt64(parts[0], radix: 16),
             let revision = Int64(parts[2]), revision >= 0, parts[1].count == Self.timeLength,
@@ -50,8 +55,8 @@ package struct BackupName: Equatable, Comparable {
 
     package var text: String {
         let incarnationText = incarnation == 0 ? "" : "-\(incarnation.idText)"
-        return
-            "\(Self.prefix)\(clusterID.idText)-\(time)-\(revision)\(incarnationText)\(Self.suffix)"
+        let suffix = isEncrypted ? ".db.age" : ".db"
+        return "\(Self.prefix)\(clusterID.idText)-\(time)-\(revision)\(incarnationText)\(suffix)"
     }
 
     /// Whether this backup and `newer` come from the same incarnation of the same cluster.

@@ -62,6 +62,8 @@ package struct BackupWriter {
     /// The size of pinned page versions above which `bytesPerSecond` is ignored, so that the copy finishes sooner; nil
     /// for a quarter of the size at which the backup is aborted.
     var pacedOverlayBytesMax: Int?
+    /// Nil for plain backups.
+    let key: RecoveryKey?
 
     private static let pagesPerChunk = 256
     /// The space left free on a dedicated backup disk.
@@ -73,7 +75,8 @@ package struct BackupWriter {
 
     package init(
         pages: PageStore, directory: String, dataDirectory: String, identity: Identity,
-        bytesPerSecond: Int64?, disk: any Disk = PosixDisk(), stopping: StopSignal,
+        bytesPerSecond: Int64?, disk: any Disk = PosixDisk(), key: RecoveryKey? = nil,
+        stopping: StopSignal,
         pacedOverlayBytesMax: Int? = nil
     ) {
         self.pages = pages
@@ -82,6 +85,7 @@ package struct BackupWriter {
         self.identity = identity
         self.bytesPerSecond = bytesPerSecond
         self.disk = disk
+        self.key = key
         self.stopping = stopping
         self.pacedOverlayBytesMax = pacedOverlayBytesMax
     }
@@ -104,7 +108,8 @@ package struct BackupWriter {
     package func write(onProgress: (SnapshotReader) -> Void = { _ in }) throws(BackupError)
         -> Report
     {
-        try finish(try copyState(onProgress: onProgress))
+        if let key { return try write(encryptingWith: key) }
+        return try finish(try copyState(onProgress: onProgress))
     }
 
     /// Reads a copy back, verifies it, and renames it to its final name.
@@ -153,21 +158,26 @@ package struct BackupWriter {
         OutputFile.unfinishedSuffix(of: identity.member.rawValue)
     }
 
-    private func throwIfStopping() throws(CommandError) {
+    func throwIfStopping() throws(CommandError) {
         guard !stopping.isTriggered else { throw .refused("\(BackupError.stopped)") }
     }
 
     /// Throws if a backup of this size would leave too little free space.
-    func checkSpace(for bytes: UInt64) throws(BackupError) {
+    func checkSpace(for bytes: UInt64) throws(BackupError) { try space()(bytes) }
+
+    /// Measures the free space now, and returns `checkSpace` for it, which needs no disk.
+    func space() throws(BackupError) -> (UInt64) throws(BackupError) -> Void {
         let free = try withDiskErrors { () throws(DiskError) in
             try disk.freeBytes(directory)
         }
         let isShared = PosixDisk().sharesSpace(directory, with: dataDirectory)
-        let needed = bytes + (isShared ? Self.storeReserveBytes : Self.reserveBytes)
-        guard free >= needed else {
-            let current = try currentName()
-            let foreign = try listed().count(where: { !$0.isOfSameCluster(as: current) })
-            throw .noSpace(directory: directory, needed: needed, free: free, foreign: foreign)
+        let current = try currentName()
+        let foreign = try listed().count(where: { !$0.isOfSameCluster(as: current) })
+        return { [directory] (bytes) throws(BackupError) in
+            let needed = bytes + (isShared ? Self.storeReserveBytes : Self.reserveBytes)
+            guard free >= needed else {
+                throw .noSpace(directory: directory, needed: needed, free: free, foreign: foreign)
+            }
         }
     }
 
@@ -203,13 +213,14 @@ package struct BackupWriter {
     /// The name for a backup made now.
     ///
     /// - Parameter revision: the backup's revision; nil for the current committed revision.
-    private func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
+    func currentName(revision: Int64? = nil) throws(BackupError) -> BackupName {
         let incarnation = try wrappingErrors(in: BackupError.storage) { () throws(StorageError) in
             try LoopStore(pages: pages) { _ in }.timelineSeed()
         }
         return BackupName(
             clusterID: identity.clusterID, at: .now(),
-            revision: revision ?? pages.committedState.header.revision, incarnation: incarnation)
+            revision: revision ?? pages.committedState.header.revision, incarnation: incarnation,
+            isEncrypted: key != nil)
     }
 
     /// The newest backup that has the store's revision or a higher one; nil if none, or if the directory is unreadable.
@@ -231,14 +242,16 @@ package struct BackupWriter {
         }
     }
 
-    /// The backups of this cluster, oldest first.
+    /// The backups of this cluster, oldest first; with a key only the encrypted ones, so that no other is uploaded.
     package func existing() throws(BackupError) -> [BackupName] {
         let current = try currentName()
-        return try listed().filter { $0.isOfSameCluster(as: current) }
+        return try listed().filter {
+            $0.isOfSameCluster(as: current) && $0.isEncrypted == current.isEncrypted
+        }
     }
 
     /// All backups in the directory, oldest first.
-    private func listed() throws(BackupError) -> [BackupName] {
+    func listed() throws(BackupError) -> [BackupName] {
         try withDiskErrors { () throws(DiskError) in
             try disk.list(directory).compactMap { BackupName($0) }.sorted()
         }
@@ -328,7 +341,7 @@ package struct BackupWriter {
         try wrappingErrors(in: { BackupError.storage(.disk($0)) }, body)
     }
 
-    private func withOutputErrors<Result>(
+    func withOutputErrors<Result>(
         _ body: () throws(CommandError) -> Result
     ) throws(BackupError) -> Result {
         do throws(CommandError) {

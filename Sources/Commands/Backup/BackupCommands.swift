@@ -37,6 +37,8 @@ struct BackupCommands {
     private static let graceSeconds: Int64 = 5
 
     private let catalog: ArchiveCatalog
+    /// The place's plain archive, which may be `catalog`.
+    private let plain: ArchiveCatalog?
     private let output: OutputFormat
     /// The value of `--timeline`, and the timeline that it names.
     private let named: (text: String, timeline: UInt64?)
@@ -51,12 +53,22 @@ struct BackupCommands {
             flags: [
                 CommandFlag("timeline", default: "", "The only timeline to look at."),
                 OutputFormat.flag,
-            ])
+            ] + BackupSource.flags)
         return Command(words: ["backup", name], spec: form) { (flags) throws(CommandError) in
             let (output, text) = (try OutputFormat(flags), flags.text("timeline"))
-            var catalog = try ArchiveLocation.open(flags.files[0])
+            let source = try BackupSource(flags)
+            let contents = try source.contents(of: flags.files[0])
+            // Showing a plain archive trusts nothing in it.
+            let isOnlyPlain = name == "list" && contents.encrypted == nil
+            var catalog =
+                if isOnlyPlain, let plain = contents.plain { plain } else {
+                    try source.archive(in: contents, at: flags.files[0])
+                }
             let timeline = try catalog.timeline(named: text)
-            try run(BackupCommands(catalog: catalog, output: output, named: (text, timeline)))
+            try run(
+                BackupCommands(
+                    catalog: catalog, plain: contents.plain, output: output, named: (text, timeline)
+                ))
         }
     }
 
@@ -103,6 +115,7 @@ struct BackupCommands {
                 "\(Units.count(catalog.scheduled.count, "scheduled backup")); the newest is \(last.path)"
             )
         }
+        let encryption = describeEncryption()
         let newest = newest(in: catalog)
         switch newest {
         case .success(let target):
@@ -113,13 +126,33 @@ struct BackupCommands {
         let scheduled = catalog.scheduled.map { backup in
             JSON([
                 ("path", JSON(backup.path)), ("timeline", JSON(backup.timeline?.idText)),
-                ("revision", JSON(backup.revision)),
+                ("revision", JSON(backup.revision)), ("encrypted", JSON(backup.isEncrypted)),
                 ("time", JSON(CivilTime.timestamp(backup.second))),
             ])
         }
         try output.finish(
-            [("timelines", JSON(listed)), ("scheduled_backups", JSON(scheduled))]
+            [("timelines", JSON(listed)), ("scheduled_backups", JSON(scheduled))] + encryption
                 + Self.fields(newest))
+    }
+
+    /// Prints what the place has in plain besides an encrypted archive, and returns that as JSON fields.
+    private func describeEncryption() -> [(String, JSON)] {
+        let isEncrypted = catalog.store is EncryptedArchive
+        if isEncrypted {
+            output.printLine("the archive is encrypted")
+            if let plain, let revision = plain.chains.first?.end?.revision {
+                output.printLine(
+                    "not encrypted: an earlier archive up to revision \(revision), in \(plain.store.location); "
+                        + "--allow-plain reads it")
+            }
+        }
+        let files = catalog.scheduled.filter { !$0.isEncrypted }
+        if isEncrypted || files.count < catalog.scheduled.count, let last = files.last {
+            output.printLine(
+                "not encrypted: \(Units.count(files.count, "scheduled backup")), up to \(last.path)"
+            )
+        }
+        return [("encrypted", JSON(isEncrypted)), ("plain_archive", JSON(plain?.store.location))]
     }
 
     /// - Parameter chains: the chains of one timeline, oldest first.
@@ -221,7 +254,11 @@ struct BackupCommands {
             ]
                 + Self.fields(newest))
         for warning in try newest.get().warnings { Console.warn("martlet: \(warning)") }
-        guard faults.isEmpty else { throw .refused("the archive has missing or corrupt files") }
+        guard faults.isEmpty else {
+            let other =
+                catalog.store is EncryptedArchive ? ", or ones that this key does not open" : ""
+            throw .refused("the archive has missing or corrupt files\(other)")
+        }
         output.printLine("all files are intact")
     }
 

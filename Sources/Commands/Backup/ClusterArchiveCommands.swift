@@ -38,8 +38,8 @@ struct ClusterArchiveCommands {
         command(
             "off", "tell the cluster that it has no archive any more",
             """
-            Ends the alerts of a cluster whose archive is no longer written. First restart every member without
-            --martlet-backup-continuous. The files of the archive stay.
+            Ends the alerts of a cluster whose archive is no longer written. It also discards the backup settings
+            that a restored cluster has inherited. No member may have --martlet-backup-continuous. The files stay.
             """, wait: nil
         ) { (command) throws(CommandError) in try command.disable() },
     ]
@@ -66,7 +66,8 @@ struct ClusterArchiveCommands {
             summary: summary
                 + "\nFlags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS.",
             fileCount: 0, takesMoreFiles: usage.contains(" "),
-            flags: (waitFlags ?? []) + [OutputFormat.flag] + EndpointFlags.all)
+            flags: (waitFlags ?? []) + [OutputFormat.flag]
+                + (usage.contains(" ") ? BackupSource.flags : []) + EndpointFlags.all)
         return Command(words: ["backup", String(usage.prefix { $0 != " " })], spec: form) {
             (flags) throws(CommandError) in
             let text = wait == nil ? "0s" : flags.text("wait")
@@ -92,10 +93,11 @@ struct ClusterArchiveCommands {
         try requireFlagsOnAllMembers(before.record, before.reports)
         let location =
             if let named = flags.operands.first { named } else { try clusterArchiveLocation() }
+        let source = try BackupSource(flags)
         let (record, began) = (try sendRequest(.check), MonotonicClock.now)
         let (catalog, target) = try retrying {
             () throws(CommandError) -> (ArchiveCatalog, ArchiveTarget) in
-            let catalog = try ArchiveLocation.open(location)
+            let catalog = try source.archive(location)
             let target = try catalog.resolve(nil, on: nil)
             guard target.chain.name.timeline == record.timeline else {
                 throw .refused(
@@ -182,7 +184,8 @@ struct ClusterArchiveCommands {
         guard configured.isEmpty else {
             throw .refused(
                 "restart \(configured.joined(separator: ", ")) without --martlet-backup-continuous first: a leader "
-                    + "with that flag turns the archive on again")
+                    + "with that flag turns the archive on again. If it is a cluster setting, run "
+                    + "\"martlet config unset backup-continuous\" instead")
         }
         for member in reports.first?.members ?? []
         where !reports.contains(where: { $0.id == member.id }) {
@@ -235,7 +238,10 @@ struct ClusterArchiveCommands {
 
     private func requireArchive(_ reports: [MemberReport]) throws(CommandError) {
         guard !reports.contains(where: { $0.has(.archives) }) else { return }
-        throw .refused("no member that responds has --martlet-backup-continuous")
+        throw .refused(
+            "no member that responds has --martlet-backup-continuous, or the cluster setting backup-continuous. A "
+                + "restored cluster may need \"martlet backup resume\""
+        )
     }
 
     private func clusterArchiveLocation() throws(CommandError) -> String {

@@ -25,7 +25,7 @@ final class ClusterClient {
         .range, .changes, .query, .leaseTimeToLive, .memberList, .status, .report, .bundle,
         .snapshot,
         // These name the state to reach, so a second one asks for nothing new.
-        .format, .quota, .scale, .archive, .ca,
+        .format, .quota, .scale, .archive, .ca, .config,
         // These are conditional: on the standby's phase, and on a key's mod revision (UndoExecution.swift).
         .standby, .txn,
     ]

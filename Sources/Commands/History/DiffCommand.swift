@@ -25,7 +25,7 @@ enum DiffCommand {
                     "to", default: "", "The later point. Defaults to the cluster's present state."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
                 HistorySession.namespaceFlag, ArchiveCatalog.timelineFlag, OutputFormat.flag,
-            ] + EndpointFlags.all),
+            ] + BackupSource.flags + EndpointFlags.all),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {

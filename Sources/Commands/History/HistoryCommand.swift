@@ -25,7 +25,7 @@ struct HistoryCommand {
                     "Where the list starts: \(HistoryPoint.acceptedFormats)."),
                 CommandFlag("source", default: "", HistorySession.sourceHelp),
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
-            ] + EndpointFlags.all)
+            ] + BackupSource.flags + EndpointFlags.all)
     ) { (flags) throws(CommandError) in
         guard let since = try HistoryPoint("since", of: flags) else { return }
         var command = HistoryCommand(
@@ -61,7 +61,7 @@ struct HistoryCommand {
             let timeline = if let named { named } else { try catalog.newestTimeline() }
             try list(catalog, timeline, through: .max, announces: true)
         } else {
-            let file = try PastDatabase.open(source, for: session.bounds)
+            let file = try session.openFile()
             let read = { [session] (request: ChangesRequest) throws(CommandError) in
                 try withFileErrors(source) { () throws(StorageError) in
                     try session.scan(request, file.reader)

@@ -81,6 +81,18 @@ final class HistorySession {
         range = bytes.last.map { (Bytes(bytes), Bytes(bytes.dropLast() + [$0 + 1])) } ?? ([0], [0])
     }
 
+    /// Loaded once, because the key may come from standard input.
+    private lazy var loadedSource = Result { [flags] () throws(CommandError) in
+        try BackupSource(flags)
+    }
+
+    private func backupSource() throws(CommandError) -> BackupSource { try loadedSource.get() }
+
+    /// Opens the backup or snapshot that the flag names.
+    func openFile() throws(CommandError) -> PastDatabase {
+        try PastDatabase.open(try backupSource().snapshot(source), for: bounds)
+    }
+
     var hasSource: Bool { !source.isEmpty }
     /// Whether `--timeline` is set, which forces reading the archive even if the cluster has the revision.
     var namesTimeline: Bool { !flags.text("timeline").isEmpty }
@@ -182,7 +194,7 @@ final class HistorySession {
             }
         }
         if hasSource, !ArchiveCatalog.isArchive(source) {
-            let file = try PastDatabase.open(source, for: bounds)
+            let file = try openFile()
             if case .time(let second) = point?.kind {
                 try refuseDiscardedPeriod(of: file, at: second)
             }
@@ -332,7 +344,7 @@ final class HistorySession {
         guard hasSource || live?.archive.isEmpty == false else {
             throw .refused("the cluster names no archive: name one with --\(sourceFlag)")
         }
-        var catalog = try ArchiveLocation.open(hasSource ? source : live?.archive ?? "")
+        var catalog = try backupSource().archive(hasSource ? source : live?.archive ?? "")
         if let named = try catalog.timeline(named: flags.text("timeline")) {
             return (catalog, named)
         }

@@ -48,7 +48,7 @@ struct UndoCommand {
                     "reverse", default: "",
                     "Undo an earlier undo from its plan file, also after a compaction."),
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
-            ] + EndpointFlags.all),
+            ] + BackupSource.flags + EndpointFlags.all),
         run: run)
 
     /// The flags that select the keys and the point in time.

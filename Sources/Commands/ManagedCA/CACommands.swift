@@ -88,6 +88,10 @@ enum CACommands {
                     "clients-updated", default: "false",
                     "Confirms that all applications have loaded the files from \"martlet ca renew\"."
                 ),
+                CommandFlag(
+                    "key-rotated", default: "false",
+                    "With encrypted backups, confirms that \"martlet backup encrypt --rotate\" has just been run."
+                ),
                 CommandFlag("wait", default: "1m", "How long to wait for the members."),
             ] + EndpointFlags.all),
         run: rotateCA)
@@ -102,6 +106,9 @@ enum CACommands {
             return Console.printLine(
                 "Any earlier rotation is complete, so nothing was changed. \"martlet ca rotate\" begins one."
             )
+        }
+        if before.phase == .steady, try !flags.boolean("key-rotated") {
+            try checkHasNoRecoveryKey(flags)
         }
         var response = try client.call(
             isConfirmed && before.phase == .awaitingClients ? .confirmClients : .rotate
@@ -133,6 +140,14 @@ enum CACommands {
             The rotation is complete: the members drop the old CA, and applications do at their next renewal.
             Connections with old certificates stay open. After a leak, end them with a rolling restart.
             """)
+    }
+
+    private static func checkHasNoRecoveryKey(_ flags: CommandFlags) throws(CommandError) {
+        guard try ConfigClient(flags).read().record.backup.hasKey else { return }
+        throw .refused(
+            "a member's disk also has the recovery key, with which its holder would find the new CA's key in the "
+                + "backups. Run \"martlet backup encrypt --rotate\", and replace the bucket's access key. Then repeat "
+                + "this command with --key-rotated")
     }
 
     private static func checkNotExposed(_ record: CARecord) throws(CommandError) {

@@ -29,7 +29,7 @@ enum CreateCommand {
             flags: ManagedHost.flags + [
                 CommandFlag(
                     "data-dir", default: "", "Data directory of the node, if no settings name it."),
-                CommandFlag("yes", default: "false", "Do not ask for confirmation."),
+                ConfigClient.yesFlag,
             ]),
         run: run)
 
@@ -143,7 +143,7 @@ enum CreateCommand {
     }
 
     /// Returns the CA's pin; one that exists is kept, because clients may have its certificates.
-    private static func createCA(for plan: MemberPlan, in folder: CAFolder) throws(CommandError)
+    static func createCA(for plan: MemberPlan, in folder: CAFolder) throws(CommandError)
         -> String
     {
         var record = try folder.record()

@@ -106,18 +106,10 @@ enum JoinCommand {
         let (record, members) = (response.outcome.record, response.outcome.members)
         let urls = members.flatMap(\.peerURLs).compactMap(EndpointURL.init(valid:)) + [plan.peer]
         let seeds = Set(urls.map { String($0.description.trimmingPrefix("https://")) }).sorted()
-        // The template's retention must not apply unless the cluster has it too.
-        let inherited = (["auto-compaction-retention=0"] + response.settings).map {
-            $0.splitOnce(at: "=")
-        }
-        .filter {
-            Configuration.inheritedFlags.contains($0.0)
-                && $0.1?.contains(where: \.isNewline) == false
-        }
         let settings = try host.settings(
             of: plan,
             changes: [("martlet-members", seeds.joined(separator: ","))]
-                + inherited.map { ($0.0, $0.1 ?? "") })
+                + inherited(response.settings))
         try host.whileStopped { () throws(CommandError) in
             try checkNoData(on: host, node, configuration)
             try host.folder.add(keys: response.privateKeys, among: record.authorities.map(\.pin))
@@ -128,14 +120,32 @@ enum JoinCommand {
         }
     }
 
+    /// The flags that a host takes over, from texts of the form FLAG=VALUE.
+    static func inherited(_ settings: [String]) -> [(flag: String, value: String)] {
+        // The template's retention must not apply unless the cluster has it too.
+        (["auto-compaction-retention=0"] + settings).compactMap { text in
+            guard case (let flag, let value?) = text.splitOnce(at: "="),
+                Configuration.inheritedFlags.contains(flag), !value.contains(where: \.isNewline)
+            else { return nil }
+            return (flag, value)
+        }
+    }
+
     /// An empty single node does not count; its directory is left as it is.
-    private static func checkNoData(
-        on host: ManagedHost, _ node: LocalMember, _ configuration: Configuration
+    static func checkNoData(
+        on host: ManagedHost, _ node: LocalMember, _ configuration: Configuration,
+        mayBeUnfinished: Bool = false
     )
         throws(CommandError)
     {
         var path = host.dataDirectory
-        if try !StoppedStore.exists(in: path) {
+        var exists = try StoppedStore.exists(in: path)
+        if mayBeUnfinished,
+            case .success = Result(catching: { try DataLayout(path).checkUnoccupied() })
+        {
+            exists = false
+        }
+        if !exists {
             guard let store = try LocalStore(of: node, configuration),
                 store.hasKeys || store.memberCount > 1
             else {

@@ -44,18 +44,7 @@ struct TokenPresenter {
         guard JoinToken(path) == nil else {
             throw .usage("--token-file needs a file; use --token for the token itself")
         }
-        let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
-        var (bytes, chunk) = ([UInt8](), [UInt8](repeating: 0, count: fileBytesMax))
-        while bytes.count <= fileBytesMax {
-            let count = descriptor < 0 ? -1 : Glibc.read(descriptor, &chunk, fileBytesMax)
-            guard count >= 0 else {
-                throw .refused("--token-file: \(path): \(String(cString: strerror(errno)))")
-            }
-            bytes += chunk[..<count]
-            // At a terminal, the line is all that comes.
-            if count == 0 || isatty(descriptor) == 1 { break }
-        }
-        return String(decoding: bytes, as: UTF8.self)
+        return try SecretInput.read(path, flag: "token-file", bytesMax: fileBytesMax)
     }
 
     /// Connects to the first member, beginning with the one at `start`, that has the token's CA.

@@ -35,7 +35,7 @@ enum ExportCommand {
                     "The point of a continuous backup: \(HistoryPoint.acceptedFormats), or \"now\"."
                 ),
                 ArchiveCatalog.timelineFlag, ImportCommand.logFolder,
-            ] + KineOptions.flags),
+            ] + BackupSource.flags + KineOptions.flags),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
@@ -50,11 +50,13 @@ enum ExportCommand {
             try options.rejectIfSet()
             try flags.refuse(["v2", "source-wal-dir"], "cannot be used with --to")
             return try export(
-                archive: source, at: point, timeline: flags.text("timeline"), to: target)
+                archive: source, at: point, flags, to: target)
         }
         try flags.refuse(["timeline"], "requires --to")
         guard !source.hasPrefix("s3://"),
-            !InputFile.isDirectory("\(source)/\(ArchiveLocation.folder)")
+            ![ArchiveLocation.folder, ArchiveLocation.encryptedFolder].contains(where: {
+                InputFile.isDirectory("\(source)/\($0)")
+            })
         else {
             throw .usage(
                 "\(source) is a continuous backup: name a point with --to, such as --to=now")
@@ -73,7 +75,7 @@ enum ExportCommand {
         }
         try options.rejectIfSet()
         guard isDirectory else {
-            let snapshot = try SnapshotFile(path: source)
+            let snapshot = try BackupSource(flags).snapshot(source, beside: target)
             if snapshot.checksum != nil { try snapshot.checkIntegrity(isQuiet: false) }
             guard snapshot.kind == .martlet else { return try copy(snapshot, to: target) }
             let image = try MartletImage(snapshot.file)
@@ -87,11 +89,11 @@ enum ExportCommand {
     }
 
     private static func export(
-        archive source: String, at point: HistoryPoint, timeline: String, to path: String
+        archive source: String, at point: HistoryPoint, _ flags: CommandFlags, to path: String
     ) throws(CommandError) {
         let output = try OutputFile(path, disk: PosixDisk())
-        var catalog = try ArchiveLocation.open(source)
-        let named = try catalog.timeline(named: timeline)
+        var catalog = try BackupSource(flags).archive(source)
+        let named = try catalog.timeline(named: flags.text("timeline"))
         let target = try catalog.resolve(point, on: named)
         Console.printLine("exporting \(point.explanation(revision: target.revision))")
         for warning in target.warnings { Console.warn("martlet: \(warning)") }
@@ -121,7 +123,7 @@ enum ExportCommand {
                 try output.write(connection, from: source)
             }
         }
-        let snapshot = try SnapshotFile(path: source)
+        let snapshot = try BackupSource(flags).snapshot(source, beside: target)
         guard snapshot.kind == .martlet else {
             throw .refused(
                 "\(source) is an etcd snapshot, which has no API v2 keys: use the data directory instead"

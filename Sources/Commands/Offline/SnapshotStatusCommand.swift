@@ -19,7 +19,7 @@ enum SnapshotStatusCommand {
             flags: [
                 CommandFlag(
                     "write-out", short: "w", default: "simple",
-                    "Output format: simple, table or json.")
+                    "Output format: simple, table or json."), BackupSource.keyFlag,
             ]),
         run: run)
 
@@ -27,7 +27,7 @@ enum SnapshotStatusCommand {
         guard let format = WriteOutFormat(rawValue: flags.text("write-out")) else {
             throw .usage("--write-out: expected simple, table or json")
         }
-        let snapshot = try SnapshotFile(path: flags.files[0])
+        let snapshot = try BackupSource(flags, allowsPlain: true).snapshot(flags.files[0])
         if snapshot.checksum != nil { try snapshot.checkIntegrity(isQuiet: true) }
         let summary: MartletImage.Summary
         switch snapshot.kind {

@@ -16,7 +16,11 @@ struct ClusterPoll {
 
     private let endpoints: EndpointFlags
 
-    init(_ endpoints: EndpointFlags) { self.endpoints = endpoints }
+    private let request: ReportRequest
+
+    init(_ endpoints: EndpointFlags, request: ReportRequest = .empty) {
+        (self.endpoints, self.request) = (endpoints, request)
+    }
 
     /// Returns one attempt for each URL that was tried; `deadline` is in monotonic nanoseconds.
     ///
@@ -27,7 +31,9 @@ struct ClusterPoll {
         func start(_ url: EndpointURL) {
             guard !urls.contains(url), urls.count < Self.urlsMax else { return }
             urls.append(url)
-            parallel.start { [endpoints] in Self.query(url, endpoints, until: deadline) }
+            parallel.start { [endpoints, request] in
+                Self.query(url, endpoints, request, until: deadline)
+            }
         }
         for url in only ?? endpoints.urls + endpoints.guessedURLs { start(url) }
         let results = parallel.wait(until: deadline) { attempts in
@@ -62,7 +68,8 @@ struct ClusterPoll {
     }
 
     private static func query(
-        _ url: EndpointURL, _ endpoints: EndpointFlags, until deadline: UInt64
+        _ url: EndpointURL, _ endpoints: EndpointFlags, _ request: ReportRequest,
+        until deadline: UInt64
     )
         -> Survey.Attempt
     {
@@ -72,13 +79,14 @@ struct ClusterPoll {
             // A login needs a quorum, so log in only if the server requires it.
             var token = ""
             func call<Response: WireDecodable>(_ method: Method) throws(ClientError) -> Response {
+                let message = method == .report ? request.encoded() : []
                 do throws(ClientError) {
-                    return try client.call(method, [], token: token)
+                    return try client.call(method, message, token: token)
                 } catch .refused(let status)
                     where status == EtcdError.userNameEmpty.status && token.isEmpty
                 {
                     token = try endpoints.logIn(client, at: url)
-                    return try client.call(method, [], token: token)
+                    return try client.call(method, message, token: token)
                 }
             }
             do throws(ClientError) {

@@ -31,7 +31,13 @@ extension Diagnosis {
                 "",
                 "\(finding.severity.uppercased()) [\(finding.kind.rawValue)] \(finding.summary)",
             ]
-            lines += finding.evidence.map { "  - \($0)" } + ["  Fix: \(finding.fix)"]
+            lines += finding.evidence.map { "  - \($0)" }
+            if let since = finding.since, let age = survey.newest?.age(of: since) {
+                lines.append(
+                    "  Since: \(Units.time(seconds: since)) (\(Units.duration(seconds: max(2, age))))"
+                )
+            }
+            lines.append("  Fix: \(finding.fix)")
         }
         return lines.map(RowText.line).joined(separator: "\n")
     }

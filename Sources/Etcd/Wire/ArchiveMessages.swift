@@ -67,6 +67,12 @@ package struct ArchiveRecord: FieldMessage, Hashable {
     package var rollbackSecond: Int64 = 0
     /// Whether a member has registered a chain of its own; if so, at least one member is expected to keep writing one.
     package var hasMemberChains = false
+    /// Whether this cluster was restored from one that had an archive, and has neither written one nor turned it off.
+    package var lacksInheritedArchive = false
+
+    package var expectsArchive: Bool {
+        !location.isEmpty || hasMemberChains || lacksInheritedArchive
+    }
 
     package static var empty: Self { Self() }
 
@@ -80,6 +86,7 @@ package struct ArchiveRecord: FieldMessage, Hashable {
         try fields.field(6, &index)
         try fields.field(7, &rollbackSecond)
         try fields.field(8, &hasMemberChains)
+        try fields.field(9, &lacksInheritedArchive)
     }
 }
 

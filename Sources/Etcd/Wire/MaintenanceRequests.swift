@@ -132,3 +132,16 @@ package struct HealthCheckRequest: FieldMessage, Hashable {
         try fields.field(1, &service)
     }
 }
+
+/// The request of `martletpb.Status/Report`.
+package struct ReportRequest: FieldMessage {
+    /// Whether the receiving member's own report has all of its events, instead of the recent ones.
+    package var hasAllEvents = false
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &hasAllEvents)
+    }
+}

@@ -31,6 +31,8 @@ package enum AccessStage: Equatable, Sendable {
     case onArrivalAndReading
     /// On the leader, in log order, against the state on which the request executes.
     case onExecution
+    /// On arrival, because the receiving member acts on the request too, and again on the leader.
+    case onArrivalAndExecution
 }
 
 package struct AccessRule: Equatable, Sendable {
@@ -62,6 +64,7 @@ extension Method {
             AccessRule(requirement: .root, stage: .onArrivalAndReading)
         case .defragment, .moveLeader, .downgrade, .bundle:
             AccessRule(requirement: .root, stage: .onArrival)
+        case .config: AccessRule(requirement: .root, stage: .onArrivalAndExecution)
         case .authEnable, .authDisable, .userAdd, .userDelete, .userChangePassword, .userGrantRole,
             .userRevokeRole, .roleAdd, .roleDelete, .roleGrantPermission, .roleRevokePermission:
             AccessRule(requirement: .root, stage: .onExecution)

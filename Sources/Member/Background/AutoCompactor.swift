@@ -45,6 +45,13 @@ struct AutoCompactor: Sendable {
         min(UInt64(max(retention.milliseconds, 1)), periodicIntervalMax)
     }
 
+    /// Starts again with another mode; the old samples are too far apart, or too few, to be of use.
+    mutating func use(_ wanted: AutoCompaction, now: Tick) {
+        guard wanted != mode else { return }
+        self = AutoCompactor(wanted)
+        start(now: now)
+    }
+
     /// Records the published revision if a sample is due.
     mutating func sample(now: Tick, revision: Int64) {
         guard let tick = nextSample, tick <= now, let interval else { return }

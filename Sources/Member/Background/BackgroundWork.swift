@@ -66,6 +66,7 @@ struct BackgroundWork {
     /// The total pages that compaction, defragmentation and value rewriting have read from the database file.
     private var stepLoads = 0
     private var autoCompactor: AutoCompactor
+    private let flagCompaction: AutoCompaction
     /// Revisions per compaction step; halved after a failed step, and reset when the compaction finishes.
     private(set) var stepLimit: Int
     private let stepLimitMax: Int
@@ -90,6 +91,7 @@ struct BackgroundWork {
 
     init(settings: ReplicaSettings) {
         autoCompactor = AutoCompactor(settings.autoCompaction)
+        flagCompaction = settings.autoCompaction
         stepLimitMax = min(settings.compactionBatchLimit, ReplicaLimits.changesPerBatchMax)
         stepLimit = stepLimitMax
         rewriting = ValueRewriting(limit: stepLimitMax, settings: settings)
@@ -103,7 +105,8 @@ struct BackgroundWork {
     }
 
     /// Samples the revision for auto-compaction; called on every member, because any may become the leader.
-    mutating func sampleRevision(now: Tick, revision: Int64) {
+    mutating func sampleRevision(now: Tick, revision: Int64, mode: AutoCompaction) {
+        autoCompactor.use(mode, now: now)
         autoCompactor.sample(now: now, revision: revision)
     }
 
@@ -269,6 +272,7 @@ struct BackgroundWork {
         due.diskAlarm = diskAlarm
         diskAlarm = nil
         if !isFrozen, executor.mayCompactAutomatically {
+            autoCompactor.use(executor.settings.autoCompaction ?? flagCompaction, now: now)
             due.compactTo = autoCompactor.takeDue(now: now, compacted: executor.compacted)
         }
         return due

@@ -82,7 +82,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
     /// flag, and their messages have no field 1. An older leader ignores the flag and tries to revoke lease 0, which
     /// never exists, so it rejects only this request.
     enum ExtendedKind {
-        case v2, format, archive, standby, quota, ca
+        case v2, format, archive, standby, quota, ca, config
     }
 
     package var sequence: UInt64 = 0
@@ -127,6 +127,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
             case 18: if try reader.bool(field) { extendedKind = .quota }
             case 19: connection = try reader.uint64(field)
             case 20: if try reader.bool(field) { extendedKind = .ca }
+            case 21: if try reader.bool(field) { extendedKind = .config }
             default: try reader.skip(field)
             }
         }
@@ -152,6 +153,7 @@ package struct ForwardedRequestFields: WireMessage, Hashable {
         writer.bool(18, extendedKind == .quota)
         writer.uint64(19, connection)
         writer.bool(20, extendedKind == .ca)
+        writer.bool(21, extendedKind == .config)
     }
 }
 
@@ -202,6 +204,7 @@ extension ForwardedRequestFields {
         case .control(.standby(let message)): set(extended: .standby, message)
         case .control(.quota(let message)): set(extended: .quota, message)
         case .control(.ca(let message)): set(extended: .ca, message)
+        case .control(.config(let message)): set(extended: .config, message)
         case .follow: set(extended: .standby, StandbyRequest.with { $0.action = .obsolete })
         case .loginUsed(let message): set(.loginUsed, message)
         case .moveLeader, .defragment, .readIndex, .subscribe: return nil
@@ -260,6 +263,7 @@ extension ForwardedRequestFields {
         case .standby: return .control(.standby(try StandbyRequest(decoding: bytes)))
         case .quota: return .control(.quota(try QuotaRequest(decoding: bytes)))
         case .ca: return .control(.ca(try CARequest(decoding: bytes)))
+        case .config: return .control(.config(try ConfigRequest(decoding: bytes)))
         case nil: break
         }
         guard let kind = Kind(rawValue: kind) else { throw .unknownKind(kind) }

@@ -293,6 +293,13 @@ package final class PeerDirectory {
                 "member \(id) runs a release that cannot read this cluster's format \(format): upgrade it, "
                     + "or lower the format with \"martlet format\"")
         }
+        guard hello.newestVersion >= PeerFrame.encryptsBackups || !status.settings.requiresKey
+        else {
+            return .refuse(
+                .versionMismatch,
+                "member \(id) runs a release that would write plain backups: upgrade it, or run "
+                    + "\"martlet backup encrypt --off\"")
+        }
         if hasNewURL { addProvisionalPeer(hello) }
         return .accept
     }

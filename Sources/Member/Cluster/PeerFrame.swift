@@ -21,6 +21,8 @@ package enum PeerFrame: UInt8 {
     package static let forwardChecksTerm: UInt16 = 9
     /// The first protocol version in which the forward channel accepts `beacon`.
     package static let forwardTakesBeacons: UInt16 = 10
+    /// The first protocol version whose members can encrypt backups.
+    static let encryptsBackups: UInt16 = 10
 
     /// The newest store format that a member with this protocol version can read.
     package static func newestFormat(ofVersion version: UInt16) -> StoreFormat {
@@ -77,4 +79,6 @@ package enum PeerFrame: UInt8 {
     case beacon = 26
     /// Bootstrap channel: an admitted host asks for the keys of a managed CA, and gets them in a `bootstrapResponse`.
     case caKeysRequest = 27
+    /// Bootstrap channel: an admitted host asks for the `BackupSecrets`, and gets them in a `bootstrapResponse`.
+    case backupSecretsRequest = 28
 }

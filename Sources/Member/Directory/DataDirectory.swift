@@ -107,7 +107,7 @@ package struct DataDirectory {
         // A server whose start was refused leaves a lock, an empty log, self-signed certificates and marker files.
         let harmless = [
             FileName.lock, "log", "log.new", "fixtures", newName, refusalName, forcedName,
-            lostAndFound, FileName.leaderChanges,
+            lostAndFound, FileName.leaderChanges, FileName.events,
         ]
         guard names.allSatisfy({ harmless.contains($0) }) else { return false }
         return try LogDirectory.isEmpty(of: path, disk)
@@ -242,6 +242,17 @@ package struct DataDirectory {
             throw .disk(error)
         }
         try removeIdentity()
+    }
+
+    /// Durably sets `StoredIdentity.encryptsBackups`.
+    package func markEncryption(_ isOn: Bool) throws(StorageError) {
+        guard var identity = try identity(), identity.encryptsBackups != isOn else { return }
+        identity.encryptsBackups = isOn
+        do throws(DiskError) {
+            try disk.replace(identityPath, with: identity.text)
+        } catch {
+            throw .disk(error)
+        }
     }
 
     /// Durably assigns the directory to a member.

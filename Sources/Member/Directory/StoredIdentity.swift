@@ -18,6 +18,12 @@ package struct StoredIdentity: Equatable, Sendable {
     /// The member list received when joining; these peers are admitted until the database lists the members.
     package var peers: [MemberRow] = []
 
+    /// Whether the file has `encryptionLine`, which makes releases that would write plain backups refuse to start.
+    package var encryptsBackups = false
+
+    private static let encryptionLine =
+        "backups are encrypted, so releases before 0.11.0 must not run this member: see Upgrade.md"
+
     /// The file size limit; the largest member list that `ClusterLimits` allows takes 265 KiB.
     static let bytesMax: UInt64 = 1 << 20
 
@@ -36,7 +42,8 @@ package struct StoredIdentity: Equatable, Sendable {
             let cluster = UInt64(lines[2].dropFirst("cluster ".count), radix: 16)
         else { return nil }
         identity = Identity(clusterID: cluster, memberID: member)
-        for line in lines.dropFirst(3) {
+        encryptsBackups = lines.contains(Self.encryptionLine[...])
+        for line in lines.dropFirst(3) where line != Self.encryptionLine {
             guard let (word, row) = Self.member(line) else { return nil }
             switch word {
             case "founder": initialMembers.append(row)
@@ -64,7 +71,7 @@ package struct StoredIdentity: Equatable, Sendable {
                 "martlet 1", "member \(identity.member.idText)",
                 "cluster \(identity.clusterID.idText)",
             ] + initialMembers.map { Self.line("founder", $0) }
-            + peers.map { Self.line("peer", $0) }
+            + peers.map { Self.line("peer", $0) } + (encryptsBackups ? [Self.encryptionLine] : [])
         return lines.map { $0 + "\n" }.joined()
     }
 

@@ -119,6 +119,12 @@ final class HealthMonitor: ReplicaPart {
             peers[index].update(now: time, recovery: recovery)
             if !canJudge { peers[index].troubledSince = nil }
         }
+        let known = peers.lazy.filter { $0.lastBeacon != nil }
+        let published = status.assessment.contacts
+        if known.contains(where: { published[$0.id.rawValue] != $0.isHeard(at: time) }) {
+            status.assessment.contacts = Dictionary(
+                uniqueKeysWithValues: known.map { ($0.id.rawValue, $0.isHeard(at: time)) })
+        }
     }
 
     private func updateProgress() {

@@ -88,7 +88,7 @@ final class ResourceMonitor: ReplicaPart {
             readers.yields && !executor.hasQuotaAlarm
             && !(isCompacting && executor.hasFullPrefix(at: now))
             && !diskSpace.isFull
-            && status.published.bytesInUse <= settings.executor.quotaBytes.map(QuotaThresholds.low)
+            && status.published.bytesInUse <= executor.settings.quotaBytes.map(QuotaThresholds.low)
                 ?? .max
         if yields, executor.compacted > noticedCompaction ?? .max {
             output.report(.compactionPaused(revision: executor.compacted))
@@ -103,7 +103,8 @@ final class ResourceMonitor: ReplicaPart {
 
     /// Warns if the database has just come near its quota; returns whether it has.
     func reportIfNearQuota() -> Bool {
-        guard let quota = settings.executor.quotaBytes,
+        let flag = settings.executor.quotaBytes.map(QuotaThresholds.configured)
+        guard let quota = status.settings.quotaBytes(or: flag).map(QuotaThresholds.limit),
             quotaMonitor.crossesWarningThreshold(quota, bytesInUse: status.published.bytesInUse)
         else { return false }
         output.report(.quotaNear(bytesInUse: status.published.bytesInUse, quota: quota))

@@ -195,6 +195,8 @@ package final class EtcdExporter {
         entries.append((Array("term".utf8), EtcdNumber.bytes(1)))
         let rules = try QuotaRules(storedOn: connection)
         if !rules.all.isEmpty { entries.append((QuotaRules.boltKey, rules.encoded())) }
+        let settings = try CarriedSettings(storedOn: connection)
+        if settings != .empty { entries.append((CarriedSettings.boltKey, settings.encoded())) }
         guard let compacted = try compactor.compacted() else { return entries }
         let revision = EtcdRevision(main: compacted).bytes
         entries.append((Array("scheduledCompactRev".utf8), revision))

@@ -228,7 +228,12 @@ package final class Replica: ReplicaPart {
             }
         #endif
         // Record the revision for auto-compaction. Followers do so too, because they may become the leader.
-        background.sampleRevision(now: now, revision: publisher.revision)
+        let retention =
+            if let tip { tip.executor.settings.autoCompaction } else {
+                status.settings.autoCompaction
+            }
+        background.sampleRevision(
+            now: now, revision: publisher.revision, mode: retention ?? settings.autoCompaction)
         guarded { () throws(StorageError) in
             sender.releaseOverdue()
             saver.startOverdueSaves()

@@ -15,12 +15,15 @@ package enum ControlRequest: Sendable {
     case quota(QuotaRequest)
     /// Reads or changes the record of a managed CA; the receiving member has checked the sender.
     case ca(CARequest)
+    /// Reads or changes the cluster settings.
+    case config(ConfigRequest)
 
     /// The API method whose access rule applies; nil for an action that members request on their own.
     var method: Method? {
         switch self {
         case .format: .format
         case .quota: .quota
+        case .config(let request): request.action == .respond ? nil : .config
         case .ca: nil
         case .archive(let request): request.action.isInternal ? nil : .archive
         case .standby(let request): request.action.isInternal ? nil : .standby
@@ -30,7 +33,7 @@ package enum ControlRequest: Sendable {
     /// See `RequestKind.isHighPriority`.
     var isHighPriority: Bool {
         switch self {
-        case .format, .standby, .quota: true
+        case .format, .standby, .quota, .config: true
         case .ca(let request): request.action != .renew
         case .archive: false
         }
@@ -46,6 +49,7 @@ extension Executor {
         case .standby(let request): try run(request)
         case .quota(let request): try quota(request)
         case .ca(let request): try run(request)
+        case .config(let request): try run(request)
         }
     }
 }

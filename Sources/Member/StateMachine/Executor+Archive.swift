@@ -8,14 +8,16 @@ internal import Raft
 package import Storage
 
 extension ArchiveRecord {
-    /// Reads the record from a database; a restored cluster ignores the record that it inherited from the original.
+    /// Reads the record from a database; a restored cluster keeps only whether the original had an archive.
     package init(storedOn connection: Connection) throws(StorageError) {
         let timeline = try StoreTimeline(storedOn: connection)?.id ?? 0
         let stored = try MetaTable(connection: connection).bytes(.archive).flatMap(
             Self.init(valid:))
         self =
             stored.flatMap { $0.timeline == timeline ? $0 : nil }
-            ?? .with { $0.timeline = timeline }
+            ?? .with {
+                ($0.timeline, $0.lacksInheritedArchive) = (timeline, stored?.expectsArchive == true)
+            }
     }
 }
 
@@ -38,6 +40,10 @@ extension Executor {
         case .disable: (record.location, record.chain, record.hasMemberChains) = ("", "", false)
         default: break
         }
+        if [.register, .registerMemberChain, .disable].contains(request.action) {
+            record.lacksInheritedArchive = false
+        }
+        if request.action == .disable { try changeConfig { $0.dropInherited() } }
         guard record != stored else { return record.encoded() }
         try refuseIfCorrupt()
         record.index = batch.logIndex.rawValue

@@ -38,6 +38,8 @@ package struct ExecutorSettings: Equatable, Sendable {
     package var enforcesQuotaRules = true
     /// Whether auto-compaction is only a standby's default, which ends with its promotion.
     package var compactsOnlyAsStandby = false
+    /// The history retention of the cluster settings; nil if the member's flags decide.
+    var autoCompaction: AutoCompaction?
     /// Whether only hosts that a token has admitted may join.
     package var managesCA = false
     /// Values below this size are never compressed or delta-encoded; only tests and the simulator change it.
@@ -72,7 +74,9 @@ package struct ExecutorSettings: Equatable, Sendable {
 /// the whole batch. A request's changes are on the tip immediately and visible to the next request; responses are held
 /// until the commit.
 package final class Executor {
-    let settings: ExecutorSettings
+    let flagSettings: ExecutorSettings
+    /// `flagSettings`, with the cluster settings of the tip in place of their flags.
+    var settings: ExecutorSettings
     let identity: Identity
     let keys: KeyWriter
     let compactor: Compactor
@@ -142,7 +146,8 @@ package final class Executor {
         work = BatchWork(pageLoads: connection.pageLoads)
         self.identity = identity
         respondingMember = identity.member
-        self.settings = settings
+        flagSettings = settings
+        self.settings = settings.following(try ConfigRecord(storedOn: connection))
         limits = RequestLimits(MemoryBudget(), changesMax: settings.changesPerRequestMax)
         self.leaseIDs = leaseIDs
         keys = try KeyWriter(connection: connection, encodedBytesMin: settings.encodedBytesMin)

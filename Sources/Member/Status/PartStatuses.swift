@@ -134,6 +134,13 @@ final class TransferStatus: Sendable {
 package final class AssessmentStatus: Sendable {
     private let atomicMayDivert = Atomic<Bool>(false)
     private let lockedHealth = Mutex(MemberHealth())
+    private let lockedContacts = Mutex<[UInt64: Bool]>([:])
+
+    /// Whether each peer, by its ID, has been heard recently; peers that have never sent a beacon are absent.
+    package internal(set) var contacts: [UInt64: Bool] {
+        get { lockedContacts.withLock { $0 } }
+        set { lockedContacts.withLock { $0 = newValue } }
+    }
 
     /// Whether the replica's last assessment found a peer to which it could leave its clients.
     package internal(set) var mayDivert: Bool {

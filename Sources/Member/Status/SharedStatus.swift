@@ -24,6 +24,7 @@ package final class SharedStatus: Sendable {
     package let waiters = PublishWaiters()
     package let counts = LoopCounts()
     package let relay = RelayStatus()
+    package let settings = SettingsStatus()
     /// The leases that event loops may renew without the replica.
     package let sharedLeases = SharedLeases()
     /// Which forwarded requests each entry holds; written on the replica's loop, and attached to messages by the host.

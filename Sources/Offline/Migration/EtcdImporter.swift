@@ -1,8 +1,8 @@
 // EtcdImporter.swift: copies an etcd database into the tables of a new store.
 // Belongs here: mapping buckets to tables, batching. Never here: reading bbolt (Bolt/), the directory (StoreBuilder).
 // Source: etcd's storage/schema/bucket.go. Kept: all revisions, compacted revision, leases, users, roles,
-// auth state, alarms, and the quota rules of Martlet's own snapshots. Dropped: members, cluster version and Raft state,
-// which the new cluster recreates.
+// auth state, alarms, and the quota rules and settings of Martlet's own snapshots. Dropped: members, cluster version
+// and Raft state, which the new cluster recreates.
 
 internal import Bolt
 internal import Etcd
@@ -32,6 +32,8 @@ package final class EtcdImporter {
         let alarms = try readingSource { () throws(BoltError) in try EtcdAlarms.read(source.bolt) }
         let auth = try readingSource { () throws(BoltError) in try EtcdAuth(source.bolt) }
         let rules = try readingSource { () throws(BoltError) in try QuotaRules(source.bolt) }
+        let settings = try readingSource { () throws(BoltError) in try CarriedSettings(source.bolt)
+        }
         try builder.write { (connection) throws(StorageError) in
             let leaseTable = LeaseTable(connection: connection)
             for lease in leases { try leaseTable.set(lease) }
@@ -39,6 +41,7 @@ package final class EtcdImporter {
             try EtcdAlarms.attributeToQuota(on: connection)
             try auth.write(on: connection)
             try rules.write(on: connection)
+            try settings.write(on: connection)
             try writeRevisions(floor, on: connection)
         }
         if !alarms.isEmpty, !builder.isQuiet {

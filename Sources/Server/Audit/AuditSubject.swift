@@ -72,6 +72,7 @@ enum AuditSubject {
         case .standby:
             json.number("action", Int64(try StandbyRequest(decoding: message).action.rawValue))
         case .quota: quota(try QuotaRequest(decoding: message), &json)
+        case .config: config(try ConfigRequest(decoding: message), &json)
         case .ca: ca(try CARequest(decoding: message), &json)
         case .changes:
             let request = try ChangesRequest(decoding: message)
@@ -90,6 +91,21 @@ enum AuditSubject {
             break
         }
         return json.bytes
+    }
+
+    /// A change has all settings as they are to be; its secrets appear only by their IDs.
+    private static func config(_ request: ConfigRequest, _ json: inout JSONWriter) {
+        let (change, backup) = (request.change, request.change.backup)
+        json.number("action", Int64(request.action.rawValue))
+        if request.action != .read { json.text("change", change.id.idText) }
+        guard request.action == .propose else { return }
+        let values = (change.values + backup.values).map { "\($0.name)=\($0.text)" }
+        json.text("settings", values.joined(separator: ","))
+        json.text("credentials", String(backup.credentials.prefix(32)))
+        json.text(
+            "recovery_key", backup.key.hasPrefix("age1") ? backup.key : String(backup.key.prefix(3))
+        )
+        if change.resumes { json.flag("resumes", true) }
     }
 
     private static func ca(_ request: CARequest, _ json: inout JSONWriter) {

@@ -7,32 +7,85 @@ internal import Etcd
 internal import Machine
 internal import Member
 package import Offline
-internal import Settings
+package import Settings
 internal import Synchronization
 internal import Transport
 
-package enum ArchiveLocation {
+/// A backup directory or a bucket, as a command reads it.
+package struct ArchiveLocation {
     /// The archive's folder, relative to the backup directory or the bucket prefix.
     package static let folder = "archive/"
+    /// A folder of its own keeps a release that knows no encryption from continuing an encrypted chain.
+    package static let encryptedFolder = "encrypted/"
     private static let hasReportedRetry = Atomic<Bool>(false)
 
-    /// Lists the archive at `text`, which names a backup directory, a bucket or the archive folder itself.
-    @Sendable
-    package static func open(_ text: String) throws(CommandError) -> ArchiveCatalog {
-        let makeStore = try stores(at: text)
-        let scheduled = scheduledBackups(in: makeStore(""))
-        for root in [folder, ""] {
-            let catalog = try ArchiveCatalog(makeStore(root), scheduled: scheduled)
-            if !catalog.chains.isEmpty { return catalog }
+    private let text: String
+    /// Nil for a directory.
+    private let bucket: S3Bucket?
+
+    /// - Parameter environment: has the AWS settings for a bucket.
+    package init(_ text: String, environment: [String: String]) throws(CommandError) {
+        self.text = text
+        guard text.contains("://") else {
+            guard InputFile.isDirectory(text) else {
+                throw .refused(
+                    "\(text) is not a directory on this machine, or this user may not read it")
+            }
+            bucket = nil
+            return
         }
-        throw .refused(
-            "\(text) has no archive with a complete base. If the members have --martlet-backup-continuous, the "
-                + "leader's log says why. To use a scheduled backup, name its file, after you download it from a bucket"
-        )
+        let location: BucketLocation
+        do throws(ValueError) {
+            location = try BucketLocation(text)
+        } catch {
+            throw .usage("\"\(text)\" is not valid: expected \(error.expected)")
+        }
+        var opened = S3Bucket(location, try Self.access(environment, for: text))
+        opened.onRetry = { Self.warnOnce(about: $0) }
+        for warning in opened.warnings { Console.warn(warning) }
+        bucket = opened
     }
 
-    private static func scheduledBackups(in store: any ArchiveStore) -> [ScheduledBackup] {
-        let names: [String]
+    package static func access(_ environment: [String: String], for subject: String)
+        throws(CommandError) -> BucketAccess
+    {
+        try refusingOnError { try BucketAccess(environment, for: subject, read: readText) }
+    }
+
+    private func store(_ root: String) -> any ArchiveStore {
+        if let bucket { return S3Archive(bucket, root: root) }
+        return DirectoryArchive(text + (text.hasSuffix("/") ? "" : "/") + root)
+    }
+
+    /// Whether the location is the folder of an encrypted archive itself.
+    private var isEncryptedFolder: Bool {
+        text.split(separator: "/").last == Self.encryptedFolder.dropLast()
+    }
+
+    /// Lists the plain archive, in its folder or at the location itself; nil if there is none with a complete base.
+    package func plainArchive(scheduled: [ScheduledBackup] = []) throws(CommandError)
+        -> ArchiveCatalog?
+    {
+        for root in [Self.folder] + (isEncryptedFolder ? [] : [""]) {
+            let catalog = try ArchiveCatalog(store(root), scheduled: scheduled)
+            if !catalog.chains.isEmpty { return catalog }
+        }
+        return nil
+    }
+
+    /// The store of the encrypted archive and of the recovery records, whether or not they exist.
+    package func encryptedStore(keys: [RecoveryKey]) throws(CommandError) -> EncryptedArchive {
+        let nested = store(Self.encryptedFolder)
+        guard isEncryptedFolder else { return EncryptedArchive(nested, keys: keys) }
+        let isItself = try withArchiveErrors { () throws(ArchiveError) in
+            try nested.list("", after: "", before: nil).isEmpty
+        }
+        return EncryptedArchive(isItself ? store("") : nested, keys: keys)
+    }
+
+    package func scheduledBackups() -> [ScheduledBackup] {
+        let (store, names): (any ArchiveStore, [String])
+        store = self.store("")
         do throws(ArchiveError) {
             names = try store.list("", after: "", before: nil)
         } catch {
@@ -49,28 +102,18 @@ package enum ArchiveLocation {
         }
     }
 
-    private static func stores(at text: String) throws(CommandError) -> (String) -> any ArchiveStore
+    /// Opens a scheduled backup, after downloading it from a bucket into a temporary file.
+    package func file(of backup: ScheduledBackup, beside sibling: String) throws(CommandError)
+        -> InputFile
     {
-        guard text.contains("://") else {
-            guard InputFile.isDirectory(text) else {
-                throw .refused(
-                    "\(text) is not a directory on this machine, or this user may not read it")
-            }
-            return { DirectoryArchive(text + (text.hasSuffix("/") ? "" : "/") + $0) }
+        guard let bucket else { return try InputFile(backup.path) }
+        let target = try ScratchFile(for: backup.path, beside: sibling)
+        try bucket.download(backup.name) { (part, offset) throws(CommandError) in
+            try part.withUnsafeBytes { bytes in
+                Result { () throws(CommandError) in try target.write(bytes, at: offset) }
+            }.get()
         }
-        let location: BucketLocation
-        do throws(ValueError) {
-            location = try BucketLocation(text)
-        } catch {
-            throw .usage("\"\(text)\" is not valid: expected \(error.expected)")
-        }
-        let access = try refusingOnError {
-            try BucketAccess(ProcessArguments.environment, for: text, read: readText)
-        }
-        var bucket = S3Bucket(location, access)
-        bucket.onRetry = { warnOnce(about: $0) }
-        for warning in bucket.warnings { Console.warn(warning) }
-        return { S3Archive(bucket, root: $0) }
+        return try target.intoInputFile()
     }
 
     /// Explains the first pause, which would otherwise look like a hang.
@@ -103,7 +146,7 @@ extension BackupSettings {
         guard let bucket else { return nil }
         do throws(ConfigurationError) {
             let access = try BucketAccess(
-                ProcessArguments.environment, read: ArchiveLocation.readText)
+                bucketEnvironment ?? ProcessArguments.environment, read: ArchiveLocation.readText)
             var opened = S3Bucket(bucket, access)
             (opened.bytesPerSecond, opened.encryptionHeaders) = (bytesPerSecond, encryptionHeaders)
             opened.partBytes = partBytes

@@ -6,7 +6,6 @@ internal import Etcd
 internal import Logging
 internal import Machine
 internal import Member
-internal import Offline
 internal import Raft
 internal import Settings
 internal import Storage
@@ -17,6 +16,8 @@ final class ArchiveThread: @unchecked Sendable {
     // @unchecked Sendable: `thread` belongs to the owner; `archiver`, `reader` and the other variables to the thread.
     /// Nil without the backup flags: the member then only reports whether another one writes the archive.
     private let archiver: Archiver?
+    /// Whether the archiver is absent for a reason that `ConfigKeeper` reports.
+    private let isSuspended: Bool
     private let pollMilliseconds: UInt64
     private let reader: LoopStore
     /// The cluster's cached archive record, with the database hash at which it was read.
@@ -34,7 +35,7 @@ final class ArchiveThread: @unchecked Sendable {
     /// Interrupts the pauses between polls; the thread then writes the last changes.
     private let stopping = StopSignal()
     /// Cancels requests to the archive that are in flight.
-    private let aborting: StopSignal
+    private let aborting = StopSignal()
     private let ended = StopSignal()
     private var thread: SystemThread?
 
@@ -43,27 +44,29 @@ final class ArchiveThread: @unchecked Sendable {
     /// How much WAL is retained for a lagging archive, unless `--martlet-log-retention-bytes` is larger.
     private static let logHoldBytesMin = 256 << 20
 
+    /// - Parameter plan: nil if this member may write nothing.
     init(
-        _ configuration: Configuration, _ store: OpenedStore, disk: any Disk, member: MemberID,
-        checkpoints: CheckpointWork, inbox: ReplicaInbox, clocks: PeerClocks,
-        metrics: ArchiveMetrics,
-        logger: Logger, isDesignatedWriter: @escaping @Sendable () -> Bool
-    ) throws(NodeError) {
-        let (backup, aborting) = (configuration.backup, StopSignal())
-        (self.inbox, self.clocks, self.metrics, self.logger) = (inbox, clocks, metrics, logger)
-        (self.member, self.isDesignatedWriter, self.aborting) = (
-            member, isDesignatedWriter, aborting
+        _ backups: Backups, _ plan: Backups.Plan?, _ bucket: S3Bucket?,
+        isDesignatedWriter: @escaping @Sendable () -> Bool
+    ) {
+        let (store, metrics, logger) = (backups.store, backups.metrics.archive, backups.logger)
+        (inbox, clocks, self.metrics, self.logger) = (
+            backups.inbox, backups.clocks, metrics, logger
         )
-        reader = LoopStore(pages: store.pages) { _ in }
-        let bytesMax = max(Self.logHoldBytesMin, Int(clamping: configuration.logRetentionBytes))
-        holdLog = { first in checkpoints.hold(first.map { LogHold(first: $0, bytesMax: bytesMax) })
+        (member, self.isDesignatedWriter) = (backups.identity.member, isDesignatedWriter)
+        (reader, isSuspended) = (LoopStore(pages: store.pages) { _ in }, plan == nil)
+        let retained = Int(clamping: backups.configuration.logRetentionBytes)
+        holdLog = { [checkpoints = backups.checkpoints] first in
+            checkpoints?.hold(
+                first.map { LogHold(first: $0, bytesMax: max(Self.logHoldBytesMin, retained)) })
         }
-        guard backup.isContinuous else {
+        guard let plan, case let backup = plan.settings, backup.isContinuous else {
             (archiver, location, pollMilliseconds) = (nil, "", ArchiveMonitor.reportMilliseconds)
+            holdLog(nil)
             return
         }
-        let archive = try Self.archive(
-            configuration, on: disk, writer: member.rawValue, stopping: aborting, logger)
+        let files = backups.archive(of: plan, in: bucket, stopping: aborting)
+        let archive = plan.keys.isEmpty ? files : EncryptedArchive(files, keys: plan.keys)
         var settings = ArchiverSettings(
             rpoMilliseconds: UInt64(backup.rpo.milliseconds),
             retentionSeconds: backup.retention.components.seconds,
@@ -82,30 +85,6 @@ final class ArchiveThread: @unchecked Sendable {
             seed: .random(in: 0...UInt64.max)
         ) { Self.report($0, in: archive.location, metrics, logger, baseFailures) }
         holdLog(.zero)
-    }
-
-    private static func archive(
-        _ configuration: Configuration, on disk: any Disk, writer: UInt64, stopping: StopSignal,
-        _ logger: Logger
-    ) throws(NodeError) -> any ArchiveStore {
-        let (backup, data) = (configuration.backup, configuration.dataDirectory)
-        guard
-            var bucket = try backup.openBucket(
-                partBytes: configuration.memoryBudget.uploadPartBytes)
-        else {
-            return DirectoryArchive(
-                "\(backup.directory)/\(ArchiveLocation.folder)", disk: disk, writer: writer
-            ) {
-                PosixDisk().sharesSpace(backup.directory, with: data)
-                    ? BackupWriter.storeReserveBytes : BackupWriter.reserveBytes
-            }
-        }
-        // With scheduled backups, `makeUploader` logs these warnings.
-        for warning in bucket.warnings where backup.directory.isEmpty {
-            logger.warning("\(warning)")
-        }
-        bucket.failsFast = true
-        return S3Archive(bucket, root: ArchiveLocation.folder, stopping: stopping)
     }
 
     func start() {
@@ -135,7 +114,7 @@ final class ArchiveThread: @unchecked Sendable {
             let record = readRecord()
             noteIdle(record: record)
             let isLeadingWithoutArchive = !record.location.isEmpty && isDesignatedWriter()
-            if isLeadingWithoutArchive, !hasWarned {
+            if isLeadingWithoutArchive, !hasWarned, !isSuspended {
                 logger.error(
                     """
                     this member leads without --martlet-backup-continuous, so it archives nothing; give it the flags, \

@@ -71,7 +71,8 @@ final class BackupScheduler: @unchecked Sendable {
     ///   - gapStart: the revision at which a standby last replaced its data; 0 if it never did.
     ///   - isDesignatedWriter: whether this member should make the next backup.
     init(
-        settings: BackupSettings, identity: Identity, pages: PageStore, dataDirectory: String,
+        settings: BackupSettings, key: RecoveryKey? = nil, identity: Identity, pages: PageStore,
+        dataDirectory: String,
         disk: any Disk = PosixDisk(), uploader: BackupUploader? = nil, metrics: BackupMetrics,
         logger: Logger, mayBeStale: @escaping @Sendable () -> Bool = { false },
         gapStart: @escaping @Sendable () -> Int64 = { 0 },
@@ -81,7 +82,7 @@ final class BackupScheduler: @unchecked Sendable {
         writer = BackupWriter(
             pages: pages, directory: settings.directory, dataDirectory: dataDirectory,
             identity: identity, bytesPerSecond: settings.bytesPerSecond, disk: disk,
-            stopping: stopping)
+            key: key, stopping: stopping)
         self.uploader = uploader
         self.metrics = metrics
         self.logger = logger

@@ -113,7 +113,9 @@ final class BackupUploader: Sendable {
             return false
         }
         guard !names.contains(name),
-            let successor = names.filter({ name < $0 && name.isOfSameCluster(as: $0) }).max()
+            let successor = names.filter({
+                name < $0 && name.isOfSameCluster(as: $0) && $0.isEncrypted == name.isEncrypted
+            }).max()
         else { return false }
         newest.withLock { if $0 == name { $0 = successor } }
         return true
@@ -123,16 +125,5 @@ final class BackupUploader: Sendable {
         try wrappingErrors(in: S3Error.file) { () throws(DiskError) in
             try PosixDisk().open("\(directory)/\(name.text)", create: false)
         }
-    }
-}
-
-extension BackupSettings {
-    /// Creates the uploader from the flags and the environment; nil if no bucket is configured.
-    func makeUploader(_ metrics: BackupMetrics, _ logger: Logger, partBytes: Int) throws(NodeError)
-        -> BackupUploader?
-    {
-        guard let bucket = try openBucket(partBytes: partBytes) else { return nil }
-        for warning in bucket.warnings { logger.warning("\(warning)") }
-        return BackupUploader(to: bucket, from: directory, metrics: metrics, logger: logger)
     }
 }

@@ -45,6 +45,7 @@ struct ServiceDependencies: Sendable {
     let relay: RelayLoop?
     /// Nil unless the member manages a CA.
     let signer: CAKeeper?
+    let config: ConfigKeeper?
     /// Nil if the discovery service is disabled.
     let discovery: V2Statistics?
 }
@@ -77,11 +78,17 @@ final class LoopServices {
             status: dependencies.status, store: store,
             environment: environment, loop: Int32(index), pages: dependencies.pages,
             queries: dependencies.queries, memory: memory)
-        context.reporter = { [reporter = dependencies.reporter] done in
-            reporter.collect(on: loop) { done(ClusterReport(reports: $0).encoded()) }
+        context.reporter = { [reporter = dependencies.reporter] request, done in
+            reporter.collect(on: loop) { shared in
+                var reports = shared
+                if request.hasAllEvents, !reports.isEmpty {
+                    reports[0].events = reporter.observer.events.log(isComplete: true)
+                }
+                done(ClusterReport(reports: reports).encoded())
+            }
         }
         context.relay = dependencies.relay?.sender(on: loop)
-        context.signer = dependencies.signer
+        (context.signer, context.configPreparer) = (dependencies.signer, dependencies.config)
         context.bundle = { [observer = dependencies.reporter.observer] in
             observer.bundle().encoded()
         }

@@ -106,7 +106,7 @@ package struct CAFolder: Sendable {
 
     // MARK: files
 
-    private func bytes(_ name: String) throws(CommandError) -> [UInt8] {
+    func bytes(_ name: String) throws(CommandError) -> [UInt8] {
         guard try refusingOnError({ try disk.exists("\(path)/\(name)") }) else { return [] }
         return try InputFile.contents(of: "\(path)/\(name)", bytesMax: Self.bytesMax)
     }
@@ -116,7 +116,7 @@ package struct CAFolder: Sendable {
     }
 
     /// Leaves a file alone that has this content already.
-    private func write(_ name: String, _ content: [UInt8]) throws(CommandError) {
+    func write(_ name: String, _ content: [UInt8]) throws(CommandError) {
         guard try bytes(name) != content else { return }
         try refusingOnError {
             try DataDirectory.make(path, disk)

@@ -15,6 +15,7 @@ internal import Transport
 
 final class JoinService: Sendable {
     private let keeper: CAKeeper
+    private weak let config: ConfigKeeper?
     private let settings: [String]
     private let logger: Logger
     private let refusals: RateLimitedWarning
@@ -28,7 +29,8 @@ final class JoinService: Sendable {
     /// Longer than the connection may last.
     private static let waitMilliseconds: UInt64 = 10_000
 
-    init(_ keeper: CAKeeper, settings: [String], logger: Logger) {
+    init(_ keeper: CAKeeper, _ config: ConfigKeeper?, settings: [String], logger: Logger) {
+        self.config = config
         (self.keeper, self.settings, self.logger) = (keeper, settings, logger)
         refusals = RateLimitedWarning(logger)
     }
@@ -43,6 +45,11 @@ final class JoinService: Sendable {
     func keys(for certificate: PeerCertificate?) -> [UInt8]? {
         let (view, pin) = (keeper.view.withLock { $0 }, certificate?.pin)
         return view.record.hosts.contains { $0.pin == pin } ? Array(view.keys.utf8) : nil
+    }
+
+    /// The encoded `BackupSecrets`, for the same hosts as `keys`.
+    func backupSecrets(_ request: BackupSecrets, for certificate: PeerCertificate?) -> [UInt8]? {
+        keys(for: certificate) == nil ? nil : config?.secrets(for: request).encoded()
     }
 
     func handle(

@@ -21,8 +21,8 @@ extension MVCCMetrics {
 }
 
 extension ServerMetrics {
-    /// Sets the quota gauge; no quota is -1, as in etcd, and not 0, because etcd's alert rule divides by this value.
-    func setQuota(_ bytes: Int64?) {
-        quotaBytes.set(bytes ?? -1)
+    /// Binds the quota gauge; no quota is -1, as in etcd, and not 0, because etcd's alert rule divides by this value.
+    func bindQuota(_ bytes: @escaping @Sendable () -> Int64?) {
+        quotaBytes.bind { Double(bytes() ?? -1) }
     }
 }

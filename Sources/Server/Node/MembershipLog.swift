@@ -2,6 +2,7 @@
 // Belongs here: comparing two member lists, the messages and their levels. Never here: acting on a change
 // (ServerNode.swift).
 
+internal import Diagnostics
 internal import Etcd
 internal import Logging
 internal import Member
@@ -19,14 +20,16 @@ final class MembershipLog: Sendable {
 
     private let names: MemberNames
     private let logger: Logger
+    private let events: EventJournal?
     /// Whether the process keeps running after this member is removed, as it does with automatic membership.
     private let rejoins: Bool
     private let latest = Mutex<[MemberRow]>([])
 
     init(
         _ configuration: Configuration, _ stored: StoredIdentity, _ names: MemberNames,
-        _ logger: Logger
+        _ logger: Logger, _ events: EventJournal? = nil
     ) {
+        self.events = events
         self.names = names
         self.logger = logger
         rejoins = !configuration.martletMembers.isEmpty
@@ -35,7 +38,7 @@ final class MembershipLog: Sendable {
     }
 
     /// Logs how `rows` differs from the member list of the previous call.
-    func log(_ rows: [MemberRow]) {
+    func log(_ rows: [MemberRow], isLeader: Bool) {
         guard !rows.isEmpty else { return }
         names.record(rows)
         let previous: [MemberRow] = latest.withLock { $0 }
@@ -46,6 +49,10 @@ final class MembershipLog: Sendable {
             return
         }
         for change in MembershipLog.changes(from: previous, to: rows) {
+            // Other members may apply the change much later.
+            if isLeader, !change.message.hasPrefix("set the") {
+                events?.add(.membership, of: "", change.message)
+            }
             logger.info(
                 "\(change.message)",
                 metadata: ["member": "\(change.member.idText)", "members": "\(ids)"])

@@ -21,7 +21,9 @@ extension ServerNode {
         metrics.server.proposalsApplied.bind { Double(status.published.applied.rawValue) }
         metrics.server.proposalsPending.bind { Double(status.replica.pendingProposals) }
         metrics.server.proposalsFailed.bind { UInt64(status.requests.failedProposals) }
-        metrics.server.setQuota(configuration.quotaBackendBytes)
+        metrics.server.bindQuota { [flag = configuration.quotaBackendBytes] in
+            status.settings.quotaBytes(or: flag)
+        }
         metrics.server.isServing.bind { status.health.state.serves ? 1 : 0 }
         metrics.server.turnsClientsAway.bind { status.health.turnsClientsAway ? 1 : 0 }
         metrics.server.isCorrupt.bind { status.corruption.hasLocalCorruption ? 1 : 0 }

@@ -72,8 +72,8 @@ final class ServerNode {
     private let initialMemberCheck: InitialMemberCheck?
     /// Temporary peer ports of a bootstrapping or joining member; closed when the real peer ports open.
     private var earlyPorts: EarlyPeerPorts?
-    private let backups: BackupScheduler?
-    private let archive: ArchiveThread
+    private let backups: Backups
+    private var configKeeper: ConfigKeeper?
     private var standby: StandbyThread?
     private var caKeeper: CAKeeper?
     private let clocks = PeerClocks()
@@ -110,19 +110,18 @@ final class ServerNode {
         settings.member.peerURLs = configuration.listedURLs(stored, opened.pages, logger)
         (pages, log, group, loops) = (opened.pages, opened.log, nodeLoops.group, nodeLoops.set)
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
-        backups = try Self.backups(configuration, identity, pages, disk, status, metrics, logger)
+        backups = try Backups(configuration, identity, opened, disk, inbox, clocks, metrics, logger)
         let checkpoints = Self.checkpoints(configuration, settings, opened, inbox, backups, logger)
-        checkpointer = Checkpointer(checkpoints)
-        archive = try ServerNode.archive(
-            configuration, identity, opened, disk, checkpoints, inbox, clocks, metrics, logger)
+        (checkpointer, backups.checkpoints) = (Checkpointer(checkpoints), checkpoints)
+        let events = EventJournal(of: configuration.name, in: directory, logger: logger)
         let snapshots = ServerNode.snapshots(
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
-        let membership = MembershipLog(configuration, stored, sink.memberNames, logger)
+        let membership = MembershipLog(configuration, stored, sink.memberNames, logger, events)
         let store = DirectoryCheck(directory, of: identity, log: log, status: status.published)
         let check = RestartCheck(running: configuration, source: source, tls: tls, store: store)
         let changes = LeaderChangeFile(in: directory, of: identity, logger: logger)
-        observer = MemberObserver(check, changes, status, metrics, activity, sink, memory)
+        observer = MemberObserver(check, changes, events, status, metrics, activity, sink, memory)
         peers = PeerNetwork(
             identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
@@ -159,8 +158,10 @@ final class ServerNode {
         _ sink: LogSink, _ client: BootstrapClient, in directory: DataDirectory
     ) {
         caKeeper = CAKeeper(configuration, pages, inbox, client, metrics.certificates, logger)
+        backups.ca = caKeeper
+        configKeeper = ConfigKeeper(configuration, directory, backups, caKeeper, client, observer)
         peers.joinService = caKeeper.map {
-            JoinService($0, settings: configuration.inheritedSettings, logger: logger)
+            JoinService($0, configKeeper, settings: configuration.inheritedSettings, logger: logger)
         }
         standby = StandbyThread(
             configuration, identity, pages: pages, directory: directory.path, inbox: inbox,
@@ -215,8 +216,8 @@ final class ServerNode {
             checkpointer.start()
             memoryMonitor.start()
             observer.restartChecker.start()
-            backups?.start()
-            archive.start()
+            observer.startEvents()
+            configKeeper?.start()
             standby?.start()
             statefulSet?.start()
             caKeeper?.start()
@@ -264,6 +265,10 @@ final class ServerNode {
         for step in StopStep.order { perform(step, restarts: restarts) }
         preloader.stop()
         observer.leaderChangeFile.flush()
+        observer.events.stop(
+            because: status.raft.hasFailed
+                ? "stopped after a storage error"
+                : restarts ? "restarted to load new data" : "was stopped")
         probes.close()
         do {
             try pool.stop()
@@ -284,7 +289,8 @@ final class ServerNode {
             // A failed member cannot transfer leadership; closing its connections makes peers elect a leader at once.
             if status.raft.hasFailed { peers.stop() }
             initialMemberCheck?.stop()
-            backups?.stop()
+            configKeeper?.stop()
+            backups.stopSchedule()
             statefulSet?.stop()
             caKeeper?.stop()
             portOpener.stop(awaitsCalls: !restarts)
@@ -293,7 +299,7 @@ final class ServerNode {
         case .endTurns:
             replicaLoop.stop()
             clusterFiles?.stop()
-            archive.stop()
+            backups.stopArchive()
         case .disconnect: peers.stop()
         case .checkpoint: checkpointer.stop(restarts: restarts)
         case .sealLog: logWriter?.stop()
@@ -338,7 +344,7 @@ final class ServerNode {
             case .readable: portOpener.record(.readable)
             case .readinessChanged: portOpener.divertClients(by: status)
             case .membersChanged(let rows, let removed):
-                membership.log(rows)
+                membership.log(rows, isLeader: status.raft.leader == member.member)
                 if rows.map(\.id) == [member.id], initialMembers > 1 {
                     logger.warning(
                         """
@@ -351,6 +357,7 @@ final class ServerNode {
                 files?.set(rows)
                 guard let row = rows.first(where: { $0.id == member.id }) else { break }
                 peers.update(peers.directory.peersToDial)
+                peers.publishView()
                 let isLearner = peers.inbox.status.raft.isLearner
                 for reason in ClientGate.conditions(in: row, of: member, isLearner: isLearner) {
                     portOpener.record(reason)
@@ -389,16 +396,16 @@ final class ServerNode {
 
     private static func checkpoints(
         _ configuration: Configuration, _ settings: ReplicaSettings, _ store: OpenedStore,
-        _ inbox: ReplicaInbox, _ backups: BackupScheduler?, _ logger: Logger
+        _ inbox: ReplicaInbox, _ backups: Backups, _ logger: Logger
     ) -> CheckpointWork {
         CheckpointWork(
             pages: store.pages, log: store.log,
             pace: CheckpointPace(memory: settings.memory),
             retainedBytes: Int(clamping: configuration.logRetentionBytes), notify: inbox.add
-        ) { report in
+        ) { [weak backups] report in
             if case .checking = report {
                 // A running backup pins old page versions, which stay in memory as checkpoints advance.
-                backups?.abortIfTooSlow()
+                backups?.scheduler?.abortIfTooSlow()
             }
             log(report, logger)
         }
@@ -425,7 +432,6 @@ final class ServerNode {
         limits.quotaBytes = configuration.quotaBackendBytes
         limits.snapshotFormat = configuration.snapshotFormat
         limits.version = Product.etcdVersion
-        limits.archiveLocation = configuration.backup.archiveLocation
         limits.hasAutomaticMembership = configuration.allowsAutomaticJoin
         limits.auth = authSettings
         return ServiceDependencies(
@@ -450,7 +456,7 @@ final class ServerNode {
             reporter: ClusterReporter(observer, peers: peers),
             servesStatusPage: configuration.servesStatusPage,
             v2Hint: RateLimitedWarning(logger, seconds: 3600),
-            v2: metrics.v2, relay: standby?.relay, signer: caKeeper,
+            v2: metrics.v2, relay: standby?.relay, signer: caKeeper, config: configKeeper,
             discovery: configuration.enableDiscoveryService ? V2Statistics() : nil)
     }
 }

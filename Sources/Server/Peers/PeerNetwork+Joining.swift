@@ -29,6 +29,12 @@ extension PeerNetwork {
                 connection,
                 directory.participantResponse(
                     of: ownIdentity, named: identity.name, challenge: challenge)?.encoded())
+        case .caKeysRequest:
+            sendResponse(connection, joinService?.keys(for: connection.certificate))
+        case .backupSecretsRequest:
+            let request = try BackupSecrets(decoding: bytes)
+            sendResponse(
+                connection, joinService?.backupSecrets(request, for: connection.certificate))
         case .bootstrapProposal:
             let refusal = "\(identity.name) already belongs to a cluster, or is bootstrapping one"
             sendResponse(

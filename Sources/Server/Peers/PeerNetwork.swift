@@ -466,8 +466,6 @@ extension PeerNetwork: PeerHandler {
         case (.bootstrap, .bootstrapRequest):
             let request = try BootstrapRequest(decoding: bytes)
             sendResponse(connection, directory.respond(to: request, by: ownIdentity)?.encoded())
-        case (.bootstrap, .caKeysRequest):
-            sendResponse(connection, joinService?.keys(for: connection.certificate))
         case (.bootstrap, .replaceRequest): try replace(connection, bytes)
         case (.bootstrap, .migrationRequest): try respondToMigration(bytes, connection)
         case (.bootstrap, .some(let kind)): try handleBootstrapRequest(kind, bytes, connection)

@@ -70,7 +70,8 @@ final class QuotaMetrics: Sendable {
             index != readIndex
         else { return }
         let isStoreFilling = QuotaRule.isStoreFilling(
-            bytesInUse: status.published.bytesInUse, quota: state.withLock { $0.storeQuota })
+            bytesInUse: status.published.bytesInUse,
+            quota: status.settings.quotaBytes(or: state.withLock { $0.storeQuota }))
         do throws(StorageError) {
             let usage = try LoopStore(pages: pages) { _ in }.read {
                 (keys, view) throws(StorageError) in

@@ -18,9 +18,9 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards the vars after it; `thread` is the owner's, the rest the thread's.
     private let configuration: Configuration
     private let identity: Identity
-    private let options: StandbyOptions
+    private var options: StandbyOptions
     private let pages: PageStore
-    private let backups: BackupScheduler?
+    private let backups: Backups
     private let archive: ArchiveMetrics
     private let inbox: ReplicaInbox
     private let metrics: StandbyMetrics
@@ -48,7 +48,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     init(
         _ configuration: Configuration, _ identity: Identity, pages: PageStore, directory: String,
-        inbox: ReplicaInbox, backups: BackupScheduler?, metrics: Metrics, logger: Logger
+        inbox: ReplicaInbox, backups: Backups, metrics: Metrics, logger: Logger
     ) {
         (self.configuration, self.identity, self.pages) = (configuration, identity, pages)
         (self.backups, archive) = (backups, metrics.archive)
@@ -105,7 +105,9 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
             return Self.ordinaryPollMilliseconds
         }
         let term = leadingTerm
-        if term != follower?.term {
+        let quota = inbox.status.settings.quotaBytes(or: configuration.quotaBackendBytes)
+        if term != follower?.term || quota != options.quotaBytes {
+            options.quotaBytes = quota
             follower = term.map {
                 SourceFollower(options, term: $0, pages: pages, status: inbox.status, host: self)
             }
@@ -225,10 +227,10 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         {
             return .done(name: "chain \(progress.chain) of the archive")
         }
-        guard let backups else {
-            return configuration.backup.isContinuous ? .pending : .notConfigured
+        guard let scheduler = backups.scheduler else {
+            return backups.isContinuous ? .pending : .notConfigured
         }
-        return backups.requestBackup(of: revision).map { .done(name: $0.text) } ?? .pending
+        return scheduler.requestBackup(of: revision).map { .done(name: $0.text) } ?? .pending
     }
 
     func submit(_ body: ReplicaRequest.Body) {

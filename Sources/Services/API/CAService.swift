@@ -32,7 +32,7 @@ final class CAService {
         }
     }
 
-    private static func isAdministrator(_ call: any ServiceCall) -> Bool {
+    static func isAdministrator(_ call: any ServiceCall) -> Bool {
         call.credentials.commonName?.utf8Bytes == AuthState.root
     }
 

@@ -212,7 +212,7 @@ final class KVService {
 
     // A put over the quota skips validation: etcd checks the quota first, so even an invalid put raises the alarm (P6).
     private func isOverQuota(_ cost: Int64) -> Bool {
-        guard let quota = context.limits.quotaBytes.map(QuotaThresholds.limit) else { return false }
+        guard let quota = context.quotaBytes.map(QuotaThresholds.limit) else { return false }
         return context.status.published.bytesInUse + cost > quota
     }
 

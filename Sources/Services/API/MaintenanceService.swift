@@ -39,9 +39,9 @@ final class MaintenanceService {
         ]
     }
 
-    private func report(_ call: any ServiceCall) throws(CallFailure) {
+    private func report(_ call: any ServiceCall, _ request: ReportRequest) throws(CallFailure) {
         guard let reporter = context.reporter else { throw CallFailure(.notCapable) }
-        reporter { [context, replicaClient] message in
+        reporter(request) { [context, replicaClient] message in
             guard call.isOpen else { return }
             guard context.admits(report: message.count, client: call.address) else {
                 return replicaClient.end(call, EtcdError.tooManyRequests.status)
@@ -76,7 +76,7 @@ final class MaintenanceService {
         response.raftTerm = context.status.raft.term.rawValue
         response.isLearner = context.status.raft.isLearner
         response.storageVersion = Product.storageVersion
-        response.dbSizeQuota = context.limits.quotaBytes ?? 0
+        response.dbSizeQuota = context.quotaBytes ?? 0
         response.downgradeInfo = .empty
         if response.leader == 0 || context.status.appends.isStalled {
             response.errors.append(EtcdError.noLeader.rawValue)

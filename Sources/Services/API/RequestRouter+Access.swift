@@ -105,7 +105,7 @@ extension RequestRouter {
             }
             return false
         }
-        if rule.stage == .onArrival || rule.stage == .onArrivalAndReading {
+        if rule.stage != .onReading, rule.stage != .onExecution {
             try auth.check(method, caller)
         }
         return true

@@ -30,6 +30,7 @@ package final class RequestRouter {
         MaintenanceService(context, replicaClient, auth, reads).handlers,
         HealthService(replicaClient, context.status).handlers,
         CoordinationService(self).handlers, CAService(context, replicaClient).handlers,
+        ConfigService(context, replicaClient, auth).handlers,
         HistoryService(context, replicaClient, auth, pacer).handlers,
     ])
     package private(set) lazy var v2 = V2Watches(router: self)

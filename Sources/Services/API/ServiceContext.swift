@@ -21,11 +21,13 @@ package final class ServiceContext {
     /// Reads that wait for memory for their responses.
     let memoryQueue: MemoryQueue
     /// Builds an encoded `ClusterReport` and calls back with it in a later turn; nil if reports are unsupported.
-    package var reporter: ((@escaping ([UInt8]) -> Void) -> Void)?
+    package var reporter: ((ReportRequest, @escaping ([UInt8]) -> Void) -> Void)?
     /// Builds an encoded `MemberBundle`; nil if bundles are unsupported.
     package var bundle: (() -> [UInt8])?
     /// Nil unless this member manages a CA.
     package var signer: (any CASigner)?
+    /// Nil if cluster settings are unsupported.
+    package var configPreparer: (any ConfigPreparer)?
     /// Nil unless this member is configured as a standby.
     package var relay: RelaySender?
     /// The cluster ID as text, which every API v2 response carries.
@@ -48,6 +50,9 @@ package final class ServiceContext {
         self.pages = pages
         self.queries = queries
     }
+
+    /// The store's quota, from the cluster settings or else the flag; nil for none.
+    var quotaBytes: Int64? { status.settings.quotaBytes(or: limits.quotaBytes) }
 
     /// A response header for a revision (Rules.md G4).
     func header(revision: Int64) -> ResponseHeader {

@@ -8,7 +8,7 @@ internal import Etcd
 package struct S3Endpoint: Equatable, Sendable {
     package let url: WebURL
     /// Whether a bucket's name goes into the host name where possible, rather than into the path.
-    let isVirtualHosted: Bool
+    package let isVirtualHosted: Bool
     /// The host of S3 Transfer Acceleration, if that is enabled.
     var acceleratedHost: String?
 

@@ -30,6 +30,10 @@ package struct BackupSettings: Sendable, Equatable {
     package var encryption = Encryption.none
     /// The KMS key for server-side encryption; empty for the bucket's default key.
     package var kmsKey = ""
+    /// The file of recovery keys, the first of which encrypts; empty for none.
+    package var keyFile = ""
+    /// The variables for the bucket if the cluster has stored credentials; nil for those of the process.
+    package var bucketEnvironment: [String: String]?
 
     /// The server-side encryption that uploads ask for.
     package enum Encryption: String, Sendable, CaseIterable {

@@ -48,6 +48,12 @@ extension FlagTable {
             "martlet-backup-s3-kms-key", default: "", .backup, .text(\.backup.kmsKey),
             "ID or ARN of the KMS key for aws:kms and aws:kms:dsse."),
         Flag(
+            "martlet-backup-key-file", default: "", .backup, .text(\.backup.keyFile),
+            """
+            File with the recovery key that encrypts scheduled backups and the archive, followed by any former \
+            keys. Not needed with a managed CA.
+            """),
+        Flag(
             "martlet-backup-continuous", default: "false", .backup, .boolean(\.backup.isContinuous),
             """
             Archive all committed changes for point-in-time recovery and undo: in the bucket if there is one, \

@@ -6,6 +6,7 @@ package enum FileName {
     package static let lock = "LOCK"
     package static let migration = "takeover"
     package static let leaderChanges = "leader-changes"
+    package static let events = "events"
     package static let sideFile = "db.pages"
     /// In DATA/member: etcd's directory, or the file that keeps etcd out.
     package static let snap = "snap"

@@ -59,6 +59,8 @@ public struct MetaTable {
         case archive
         /// The certificates, hosts, clients and token digests of a managed CA, without any key; encoded by the server.
         case managedCA = "managed_ca"
+        /// The cluster settings; encoded by the server.
+        case config
         /// The phase and the source of a standby; encoded by the server, and absent in an ordinary cluster.
         case standby
         /// Replaces `incarnation` as the origin of the timeline's ID, once a standby has started a new timeline.

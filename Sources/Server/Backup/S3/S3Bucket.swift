@@ -59,7 +59,7 @@ struct S3Bucket: Sendable {
     ) throws(S3Error) -> Bool {
         let size = try wrappingErrors(in: S3Error.file, file.size)
         do throws(S3Error) {
-            let response = try sendRequestOnce("GET", name, firstByteOnly: true, stopping: stopping)
+            let response = try sendRequestOnce("GET", name, range: 0..<1, stopping: stopping)
             return response.header("content-range")?.hasSuffix("/\(size)") == true
         } catch .stopped {
             throw .stopped
@@ -131,6 +131,23 @@ struct S3Bucket: Sendable {
         }
     }
 
+    /// Passes an object to `body` in parts, each with its offset.
+    func download(_ name: String, _ body: ([UInt8], UInt64) throws(CommandError) -> Void)
+        throws(CommandError)
+    {
+        var (offset, size) = (0, 1)
+        while offset < size {
+            let response = try refusingOnError {
+                try sendRequest(
+                    "GET", name, range: offset..<(offset + partBytes), stopping: StopSignal())
+            }
+            let total = response.header("content-range")?.split(separator: "/").last
+            try body(response.body, UInt64(offset))
+            offset += response.body.count
+            size = response.body.isEmpty ? 0 : total.flatMap { Int($0) } ?? 0
+        }
+    }
+
     // MARK: requests
 
     /// Sends a request, and retries with exponential backoff if the server is busy or the connection fails.
@@ -141,7 +158,8 @@ struct S3Bucket: Sendable {
     ///     parts, so a failure may leave the body without a result.
     func sendRequest(
         _ method: String, _ name: String?, _ query: [(name: String, value: String)] = [],
-        body: [UInt8] = [], expecting result: String? = nil, stopping: StopSignal
+        body: [UInt8] = [], range: Range<Int>? = nil, expecting result: String? = nil,
+        stopping: StopSignal
     ) throws(S3Error) -> HTTPClient.Response {
         throttle.enter()
         defer { throttle.leave() }
@@ -150,7 +168,7 @@ struct S3Bucket: Sendable {
             do throws(S3Error) {
                 let response = try throttle.attempt { () throws(S3Error) in
                     try sendRequestOnce(
-                        method, name, query, body: body,
+                        method, name, query, body: body, range: range,
                         timeoutsMax: failsFast || method == "GET"
                             ? Self.shortTimeoutsMax : Self.timeoutsMax,
                         stopping: stopping)
@@ -184,7 +202,7 @@ struct S3Bucket: Sendable {
 
     private func sendRequestOnce(
         _ method: String, _ name: String?, _ query: [(name: String, value: String)] = [],
-        body: [UInt8] = [], firstByteOnly: Bool = false, timeoutsMax: Int = S3Bucket.timeoutsMax,
+        body: [UInt8] = [], range: Range<Int>? = nil, timeoutsMax: Int = S3Bucket.timeoutsMax,
         replacementKey: AccessKey? = nil, stopping: StopSignal
     ) throws(S3Error) -> HTTPClient.Response {
         let path =
@@ -210,7 +228,9 @@ struct S3Bucket: Sendable {
         let request = S3Signature.Request(
             method: method, path: path, query: query, headers: headers, bodyDigest: bodyDigest)
         headers.append(("authorization", signature.authorization(of: request, at: now)))
-        if firstByteOnly { headers.append(("range", "bytes=0-0")) }
+        if let range {
+            headers.append(("range", "bytes=\(range.lowerBound)-\(range.upperBound - 1)"))
+        }
         let response: HTTPClient.Response
         do throws(ClientError) {
             let signed = HTTPClient.Request(
@@ -230,7 +250,7 @@ struct S3Bucket: Sendable {
                 let fresh = try credentials.key(stopping: stopping)
                 if fresh != key {
                     return try sendRequestOnce(
-                        method, name, query, body: body, firstByteOnly: firstByteOnly,
+                        method, name, query, body: body, range: range,
                         timeoutsMax: timeoutsMax,
                         replacementKey: fresh, stopping: stopping)
                 }

@@ -19,7 +19,8 @@ extension StatusPage {
             <section class="card"><h2>Members</h2><table id="members"></table></section>
           </div>
           <section id="charts" aria-label="The last hour"></section>
-          <section class="card"><h2>Leader changes</h2><table id="changes"></table></section>
+          <section class="card"><h2>Events</h2><div id="timeline"></div><table id="events"></table></section>
+        <section class="card"><h2>Leader changes</h2><table id="changes"></table></section>
         </main>
         """
 
@@ -69,6 +70,12 @@ extension StatusPage {
         #charts svg { height: 56px; border-bottom: 1px solid var(--line); overflow: visible; }
         #charts path { fill: none; stroke: var(--chart); stroke-width: 2; stroke-linecap: round; }
         #charts path { vector-effect: non-scaling-stroke; }
+        #timeline { display: grid; gap: 4px 10px; grid-template-columns: fit-content(30%) minmax(0, 1fr); }
+        #timeline { margin: 6px 0; overflow-wrap: anywhere; }
+        #timeline svg { height: 20px; background: var(--back); border-radius: 3px; overflow: visible; }
+        #timeline line, #timeline rect { stroke: currentColor; stroke-width: 3; fill: currentColor; }
+        #timeline .note { color: var(--chart); }
+        #timeline p.faint { grid-column: 2; display: flex; justify-content: space-between; }
         table { width: 100%; border-collapse: collapse; font-size: 14px; }
         th, td { padding: 6px 10px 6px 0; text-align: left; vertical-align: top; }
         td { border-top: 1px solid var(--line); }
@@ -81,7 +88,7 @@ extension StatusPage {
           tr + tr + tr { border-top: 1px solid var(--line); }
           td { border: 0; padding: 3px 8px 3px 0; overflow-wrap: anywhere; }
           td::before { content: attr(data-title); display: block; color: var(--faint); font-size: 12px; }
-          #changes td:last-child { grid-column: 1 / -1; }
+          #changes td:last-child, #events td:last-child { grid-column: 1 / -1; }
         }
         """
 }

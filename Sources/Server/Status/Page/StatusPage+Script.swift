@@ -5,7 +5,7 @@
 extension StatusPage {
     static let script = #"""
         "use strict";
-        const POLL_MS = 2000, TIMEOUT_MS = 4000, HOUR = 3600;
+        const POLL_MS = 2000, TIMEOUT_MS = 4000, HOUR = 3600, DAY = 86400;
         const byID = id => document.getElementById(id);
 
         function fill(node, attributes, children) {
@@ -58,6 +58,8 @@ extension StatusPage {
             html("article", {class: `card finding ${finding.severity === "critical" ? "bad" : "warn"}`},
               html("strong", {}, finding.summary),
               html("ul", {}, ...finding.evidence.map(line => html("li", {}, line))),
+                    ...finding.since
+                        ? [html("p", {}, html("b", {}, "Since: "), new Date(finding.since).toLocaleString())] : [],
               html("p", {}, html("b", {}, "Fix: "), finding.fix))));
         }
 
@@ -109,6 +111,31 @@ extension StatusPage {
             change.description]));
         }
 
+        // One lane for each member, and one for the cluster; a bar is as long as its event lasted.
+        function drawEvents(status) {
+            const begin = event => age(status, event.time);
+            const end = event => event.ongoing ? 0 : begin(event) - event.duration_seconds;
+            const events = status.events.filter(event => end(event) <= DAY);
+            const seconds = Math.min(DAY, Math.max(120, ...events.map(begin)));
+            const x = age => Math.min(100, Math.max(0, 100 - 100 * age / seconds));
+            const length = event =>
+                event.ongoing ? "ongoing" : event.duration_seconds ? span(event.duration_seconds) : "–";
+            const outages = ["stopped", "crashed", "paused", "unreachable", "alarm"];
+            const mark = event => svg("rect", {
+                x: `${x(begin(event)).toFixed(1)}%`, y: 3, height: 14,
+                width: `${Math.max(0.1, x(end(event)) - x(begin(event))).toFixed(1)}%`,
+                class: outages.includes(event.kind) ? "bad" : event.duration_seconds === 0 ? "note" : "warn",
+            }, svg("title", {}, `${new Date(event.time).toLocaleString()}: ${event.description}`));
+            const lanes = new Set([...status.members.map(member => member.name), ...events.map(event => event.member)]);
+            show("timeline", ...[...lanes].flatMap(name => [html("b", {}, name ?? "cluster"),
+                svg("svg", {role: "img", "aria-label": `Events of ${name ?? "the cluster"}`},
+                    ...events.filter(event => event.member === name).map(mark))]),
+                html("p", {class: "faint"}, html("span", {}, `${span(seconds)} ago`), html("span", {}, "now")));
+            if (!events.length) return show("events", html("caption", {}, "None in the last day."));
+            table("events", ["Time", "Member", "Length", "Event"], events.slice(-8).reverse().map(event => [
+                new Date(event.time).toLocaleString(), event.member ?? "cluster", length(event), event.description]));
+        }
+
         function chart(title, headline, note, path, seconds) {
           return html("article", {class: "card"}, html("h2", {}, title), html("b", {}, headline),
             svg("svg", {viewBox: "0 0 100 100", preserveAspectRatio: "none", "aria-hidden": "true"},
@@ -157,6 +184,7 @@ extension StatusPage {
           drawPicture(status.members);
           drawTables(status);
           drawCharts(status);
+          drawEvents(status);
         }
         poll();
         """#

@@ -59,6 +59,7 @@ struct StatusPage {
                 ("viewed_from", JSON(reports.first.map { survey.name(of: $0.id) })),
                 ("time", JSON(WallClock.nanosecondsSince1970 / 1_000_000)),
                 ("history", Self.points(of: observer.history)),
+                ("events", JSON(survey.events.map(\.json))),
             ]
             send("application/json", Array(JSON(Diagnosis(survey).jsonFields + own).text.utf8))
         }

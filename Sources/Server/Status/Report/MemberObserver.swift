@@ -68,18 +68,23 @@ final class MemberObserver: Sendable {
     private let memory: NodeMemory?
     let restartChecker: RestartChecker
     let leaderChangeFile: LeaderChangeFile
+    let events: EventJournal
     let space: SpaceObserver
     let supervisor = Supervisor.current
     private let shownSettings: [String]
     private let dataDirectory: String
     private let began = MonotonicClock.now
     private let state: Mutex<State>
+    /// The configuration with the cluster settings in place of their flags, and the report on them.
+    private let followed: Mutex<(configuration: Configuration, report: ConfigReport?)>
 
     init(
-        _ check: RestartCheck, _ leaderChangeFile: LeaderChangeFile, _ status: SharedStatus,
+        _ check: RestartCheck, _ leaderChangeFile: LeaderChangeFile, _ events: EventJournal,
+        _ status: SharedStatus,
         _ metrics: Metrics, _ activity: Activity, _ sink: LogSink, _ memory: NodeMemory? = nil
     ) {
-        (self.memory, self.leaderChangeFile) = (memory, leaderChangeFile)
+        (self.memory, self.leaderChangeFile, self.events) = (memory, leaderChangeFile, events)
+        followed = Mutex((check.running, nil))
         (restartChecker, shownSettings) = (RestartChecker(check), check.source?.shown ?? [])
         metrics.restart.bind(restartChecker)
         space = SpaceObserver(check.running, status.published)
@@ -95,6 +100,29 @@ final class MemberObserver: Sendable {
     }
 
     var history: LoadHistory { state.withLock { $0.history } }
+
+    func follow(_ effective: Configuration, _ report: ConfigReport) {
+        followed.withLock { $0 = (effective, report) }
+        space.follow(effective)
+    }
+
+    private var backup: BackupSettings { followed.withLock { $0.configuration.backup } }
+
+    func startEvents() {
+        events.start { [weak self, name = configuration.name, status] in
+            self?.ownState().conditions(of: name, contacts: status.assessment.contacts) ?? []
+        }
+    }
+
+    /// The part of a report from which events are derived; it is cheap, and starts no check.
+    private func ownState() -> MemberReport {
+        var report = MemberReport(id: identity.member.rawValue)
+        report.uptimeSeconds = Int64(MonotonicClock.now.since(began) / 1000)
+        report.config = followed.withLock { $0.report }
+        addStatus(to: &report)
+        state.withLock { add($0, to: &report) }
+        return report
+    }
 
     func note(_ peers: PeerView) {
         state.withLock { $0.peers = peers }
@@ -167,6 +195,8 @@ final class MemberObserver: Sendable {
     func report() -> MemberReport {
         var report = MemberReport(id: identity.member.rawValue, clusterID: identity.clusterID)
         report.release = Product.version
+        (report.config, report.events) = (followed.withLock { $0.report }, events.log())
+        report.incarnationDigest = status.replica.incarnation == 0 ? 0 : digest(of: "")
         report.time = WallClock.nanosecondsSince1970 / 1_000_000
         report.uptimeSeconds = Int64(MonotonicClock.now.since(began) / 1000)
         report.recentError = sink.recentError ?? ""
@@ -195,7 +225,6 @@ final class MemberObserver: Sendable {
     }
 
     private func addStatus(to report: inout MemberReport) {
-        report.incarnationDigest = status.replica.incarnation == 0 ? 0 : digest(of: "")
         (report.term, report.leader) = (
             status.raft.term.rawValue, status.raft.leader?.rawValue ?? 0
         )
@@ -231,6 +260,7 @@ final class MemberObserver: Sendable {
     }
 
     private func addSettings(to report: inout MemberReport) {
+        let configuration = followed.withLock { $0.configuration }
         report.dataDirectory = dataDirectory
         report.supervisor = supervisor
         report.advertisedURLs = configuration.initialAdvertisePeerURLs.map(\.description)
@@ -292,9 +322,10 @@ final class MemberObserver: Sendable {
     }
 
     private func addArchive(to report: inout MemberReport) {
-        let backup = configuration.backup
+        let backup = backup
         report.set(.archives, if: backup.isContinuous)
-        report.set(.lacksArchiveFlags, if: metrics.archive.monitor.withLock { $0.lacksFlags })
+        let lacksFlags = metrics.archive.monitor.withLock { $0.lacksFlags }
+        report.set(.lacksArchiveFlags, if: lacksFlags && report.config?.failure.isEmpty != false)
         report.archive = metrics.archive.progress
         guard let progress = report.archive else { return }
         let lag = Int64(clamping: progress.lagMilliseconds / 1000)
@@ -325,7 +356,7 @@ final class MemberObserver: Sendable {
 
     /// A hash of `text` keyed with the incarnation, so that all members agree on it but outsiders cannot guess the
     /// text.
-    private func digest(of text: String) -> UInt64 {
+    func digest(of text: String) -> UInt64 {
         let hash = SHA256.of(Array("\(status.replica.incarnation) \(text)".utf8))
         return hash.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }

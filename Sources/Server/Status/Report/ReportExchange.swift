@@ -91,7 +91,11 @@ extension PeerNetwork {
         reports.leaderChanges.record(event, now: MonotonicClock.now.milliseconds)
         if reports.leaderChanges.changes.last?.term != lastTerm {
             reports.observer?.leaderChangeFile.save(reports.leaderChanges.changes)
+            if let change = reports.leaderChanges.changes.last, change.leader == identity.memberID {
+                reports.observer?.events.note(change)
+            }
         }
+        reports.observer?.events.note(event)
         if case .batchExceedsBudget(let index, let decision) = event {
             reports.observer?.note(decision, onBatchAt: index)
         }

@@ -29,6 +29,13 @@ final class SpaceObserver: Sendable {
                 compactsAutomatically: configuration.autoCompaction != .off))
     }
 
+    func follow(_ configuration: Configuration) {
+        history.withLock {
+            $0.quotaBytes = configuration.quotaBackendBytes
+            $0.compactsAutomatically = configuration.autoCompaction != .off
+        }
+    }
+
     /// Nil before the first sample.
     var report: SpaceReport? { latest.withLock { $0 } }
 

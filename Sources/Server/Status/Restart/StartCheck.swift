@@ -2,6 +2,7 @@
 // Belongs here: what `martlet check` and the restart check share. Never here: comparisons with the running member
 // (SettingsChange.swift, DirectoryCheck.swift). Permissions are those of this process, and no file is changed.
 
+internal import Backup
 internal import Glibc
 internal import Member
 internal import Offline
@@ -106,6 +107,13 @@ package struct StartCheck {
     /// Loads the join token and the settings of the bucket.
     package func loadSecrets(environment: [String: String]?) throws(ConfigurationError) {
         _ = try settings.joinGate()
+        if !settings.backup.keyFile.isEmpty,
+            case .failure(let error) = Result(catching: {
+                try RecoveryKey.all(inFile: settings.backup.keyFile)
+            })
+        {
+            throw .conflict(text: "--martlet-backup-key-file: \(error)")
+        }
         if settings.backup.bucket != nil, let environment {
             _ = try BucketAccess(environment, read: ArchiveLocation.readText)
         }

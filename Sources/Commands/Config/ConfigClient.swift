@@ -1,0 +1,165 @@
+// ConfigClient.swift: reads and changes the cluster settings.
+// Belongs here: the steps of a change, and errors for the operator. Never here: what is changed (the commands).
+
+internal import Calls
+internal import Diagnostics
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Transport
+
+struct ConfigClient {
+    static let yesFlag = CommandFlag("yes", default: "false", "Do not ask for confirmation.")
+
+    private let client: ClusterClient
+
+    /// Longer than a member tries to write to a bucket.
+    private static let responseNanoseconds: UInt64 = 25_000_000_000
+    private static let pollMicroseconds: UInt32 = 150_000
+    private static let attemptsMax = 5
+
+    init(_ endpoints: EndpointFlags) { client = ClusterClient(endpoints.addingGuessedURLs) }
+
+    init(_ flags: CommandFlags) throws(CommandError) { self.init(try EndpointFlags(flags)) }
+
+    func read() throws(CommandError) -> ConfigResponse { try call(.read, .empty) }
+
+    func survey() throws(CommandError) -> Survey {
+        Survey(reports: (try client.call(.report, ReportRequest.empty) as ClusterReport).reports)
+    }
+
+    /// Prints what a change would cost, and asks.
+    static func confirm(_ consequences: [String], _ flags: CommandFlags) throws(CommandError) {
+        for line in consequences { Console.warn(RowText.line(line)) }
+        let isConfirmed = try flags.boolean("yes")
+        guard consequences.isEmpty || isConfirmed || Console.confirm("Continue?") else {
+            throw .refused("nothing was changed; --yes skips the question")
+        }
+    }
+
+    /// Commits a change, and waits until the members that respond follow it.
+    ///
+    /// - Parameters:
+    ///   - edit: makes the change out of the present settings; it runs again if another change came first.
+    ///   - beforeCommit: runs once every member has accepted a change that needs them all.
+    func change(
+        secrets: BackupSecrets = .empty, beforeCommit: () throws(CommandError) -> Void = {},
+        _ edit: (inout ConfigChange, ConfigRecord) -> Void
+    ) throws(CommandError) {
+        var (change, attempts) = (ConfigChange.empty, 0)
+        while true {
+            let record = try read().record
+            (change.id, change.generation) = (.random(in: 1 ... .max), record.generation)
+            (change.values, change.backup) = (record.values, record.backup)
+            edit(&change, record)
+            attempts += 1
+            do throws(CommandError) {
+                var response = try call(.propose, change, secrets)
+                if response.record.lastChange != change.id {
+                    try awaitAcceptance(of: change.id, then: beforeCommit)
+                    response = try call(.commit, .with { $0.id = change.id })
+                }
+                return try awaitMembers(following: response.record.generation)
+            } catch .refused(ConfigRecord.overtaken)
+                where attempts < Self.attemptsMax && secrets.keys.isEmpty
+            {
+                usleep(Self.pollMicroseconds)
+            }
+        }
+    }
+
+    private func awaitAcceptance(of id: UInt64, then next: () throws(CommandError) -> Void)
+        throws(CommandError)
+    {
+        let deadline = MonotonicClock.nanoseconds + Self.responseNanoseconds
+        do throws(CommandError) {
+            while true {
+                usleep(Self.pollMicroseconds)
+                let response = try read()
+                let (record, members) = (response.record, response.members)
+                guard record.proposal.id == id else { throw .refused(ConfigRecord.overtaken) }
+                let awaited = record.awaited(among: members.map(\.id))
+                guard !awaited.isEmpty else { return try next() }
+                let reasons = members.filter { awaited.contains($0.id) }.map { member in
+                    (
+                        member.hostName,
+                        record.proposal.responses.first { $0.member == member.id }?.refusal
+                    )
+                }
+                guard reasons.allSatisfy({ $0.1 != nil }) || MonotonicClock.nanoseconds >= deadline
+                else { continue }
+                let absent =
+                    "it does not respond, or runs an older release; start, upgrade or remove it"
+                let lines = reasons.map { "\n  " + RowText.line("\($0): \($1 ?? absent)") }
+                throw .refused(
+                    "nothing was changed, because every member must accept this change:\(lines.joined())"
+                )
+            }
+        } catch {
+            // If this fails too, the leader drops the proposal later.
+            _ = Result { try call(.cancel, .with { $0.id = id }) }
+            throw error
+        }
+    }
+
+    private func awaitMembers(following generation: UInt64) throws(CommandError) {
+        let deadline = MonotonicClock.nanoseconds + Self.responseNanoseconds
+        var late: [Survey.Member]
+        repeat {
+            usleep(Self.pollMicroseconds)
+            late = try survey().members.filter { $0.report?.config?.generation ?? 0 < generation }
+        } while late.contains(where: { $0.report?.config != nil })
+            && MonotonicClock.nanoseconds < deadline
+        for member in late {
+            Console.warn(
+                RowText.line("martlet: \(member.name) follows the change once it has caught up"))
+        }
+    }
+
+    /// Waits until the leader encrypts with a key, and has stored the former keys under it; returns whether it has.
+    func awaitRecoveryRecord(for recipient: String) throws(CommandError) -> Bool {
+        let deadline = MonotonicClock.nanoseconds + Self.responseNanoseconds
+        repeat {
+            let config = try survey().leader?.report?.config
+            if config?.key == recipient, config?.isRecordPending == false, config?.failure == "" {
+                return true
+            }
+            usleep(Self.pollMicroseconds)
+        } while MonotonicClock.nanoseconds < deadline
+        return false
+    }
+
+    private func call(
+        _ action: ConfigRequest.Action, _ change: ConfigChange, _ secrets: BackupSecrets = .empty
+    )
+        throws(CommandError) -> ConfigResponse
+    {
+        let request = ConfigRequest.with {
+            ($0.action, $0.change, $0.secrets) = (action, change, secrets)
+        }
+        var response: ConfigResponse?
+        do throws(ClientError) {
+            response = try client.attemptIfImplemented(.config, request.encoded())
+        } catch .refused(EtcdError.administratorRequired.status) {
+            throw .refused(
+                "this needs the administrator's certificate: run it as root on a member with a managed CA, or "
+                    + "with the admin folder of \"martlet init\"")
+        } catch .refused(EtcdError.permissionDenied.status) {
+            throw .refused("etcdserver: permission denied: the role root is needed")
+        } catch {
+            // An older leader takes the request for the revocation of a lease.
+            guard error == .refused(EtcdError.leaseNotFound.status) else {
+                throw EndpointFlags.commandError(error)
+            }
+        }
+        guard let response else {
+            throw .refused(
+                "the leader or this endpoint runs a release without cluster settings, or is not Martlet: "
+                    + "upgrade all members first")
+        }
+        guard response.refusal.isEmpty else { throw .refused(RowText.line(response.refusal)) }
+        return response
+    }
+}

@@ -1,0 +1,312 @@
+// ConfigCommands.swift: `martlet config set`, `unset` and `list`.
+// Belongs here: operands, warnings and output. Never here: the steps of a change (ConfigClient.swift), values
+// (ClusterSetting+Values.swift).
+
+internal import Backup
+internal import Diagnostics
+internal import Etcd
+internal import Formatting
+internal import Machine
+internal import Offline
+internal import Server
+internal import Settings
+
+enum ConfigCommands {
+    private static let names = ClusterSetting.allCases.map(\.rawValue).joined(separator: ", ")
+    private static let connecting =
+        "Flags default to etcdctl's environment variables, or to the member on this machine."
+
+    static let all = [
+        Command(
+            words: ["config", "set"],
+            spec: CommandSpec(
+                usage: "config set NAME=VALUE...", purpose: "change a setting on all members",
+                summary: """
+                    Changes cluster settings without a restart. They override the members' flags of the same name.
+                    A bucket is set only if every member can write to it. A change that discards history or backups,
+                    or stops writes, asks first. "martlet config list" shows the names.
+                    \(connecting)
+                    """,
+                fileCount: 1, takesMoreFiles: true,
+                flags: [
+                    CommandFlag(
+                        "send-credentials", default: "false",
+                        "Store this shell's AWS access key, region, endpoint and CA bundle on all members."
+                    ),
+                    ConfigClient.yesFlag,
+                ] + EndpointFlags.all),
+            run: set),
+        Command(
+            words: ["config", "unset"],
+            spec: CommandSpec(
+                usage: "config unset NAME...", purpose: "return a setting to the members' flags",
+                summary:
+                    "Removes cluster settings, so that each member follows its flags again.\n\(connecting)",
+                fileCount: 1, takesMoreFiles: true,
+                flags: [ConfigClient.yesFlag] + EndpointFlags.all),
+            run: unset),
+        Command(
+            words: ["config", "list"],
+            spec: CommandSpec(
+                usage: "config list", purpose: "show the settings, and where each comes from",
+                summary:
+                    "Shows each setting's value, its origin, and any flag that it overrides.\n\(connecting)",
+                fileCount: 0, flags: [OutputFormat.flag] + EndpointFlags.all),
+            run: list),
+    ]
+
+    private static func setting(_ name: String) throws(CommandError) -> ClusterSetting {
+        guard let setting = ClusterSetting(named: name) else {
+            throw .usage(
+                "\"\(RowText.line(name))\" is not a cluster setting: expected one of \(names)")
+        }
+        return setting
+    }
+
+    // MARK: set and unset
+
+    private static func set(_ flags: CommandFlags) throws(CommandError) {
+        var words = flags.files
+        if words.count == 2, !words.contains(where: { $0.contains("=") }) {
+            words = ["\(words[0])=\(words[1])"]
+        }
+        var changes: [ClusterSetting: SettingValue?] = [:]
+        for word in words {
+            let (name, text) = word.splitOnce(at: "=")
+            let setting = try setting(name)
+            do throws(ValueError) {
+                changes[setting] = try setting.parse(text ?? "")
+            } catch {
+                throw .usage(
+                    RowText.line(
+                        "\(setting.rawValue): \"\(text ?? "")\" is not valid: expected \(error.expected)"
+                    ))
+            }
+        }
+        var credentials: BucketCredentials?
+        if try flags.boolean("send-credentials") {
+            guard changes[.bucket] != nil else {
+                throw .usage("--send-credentials needs backup-s3=s3://BUCKET/PREFIX")
+            }
+            credentials = try BucketCredentials(
+                try ArchiveLocation.access(ProcessArguments.environment, for: "--send-credentials"))
+            guard credentials != nil else {
+                throw .refused(
+                    "--send-credentials needs an access key that does not expire. For a role, give each member its "
+                        + "AWS settings, and omit the flag: see S3.md")
+            }
+        }
+        try apply(changes, credentials, flags)
+    }
+
+    private static func unset(_ flags: CommandFlags) throws(CommandError) {
+        var changes: [ClusterSetting: SettingValue?] = [:]
+        for name in flags.files { changes[try setting(name)] = .some(nil) }
+        try apply(changes, nil, flags)
+    }
+
+    /// - Parameter changes: a nil value removes the setting.
+    private static func apply(
+        _ changes: [ClusterSetting: SettingValue?], _ credentials: BucketCredentials?,
+        _ flags: CommandFlags
+    ) throws(CommandError) {
+        let client = try ConfigClient(flags)
+        let (record, survey) = (try client.read().record, try client.survey())
+        let older = survey.members.filter { $0.report != nil && $0.report?.config == nil }.map(
+            \.name)
+        guard older.isEmpty || changes.values.allSatisfy({ $0 == nil }) else {
+            throw .refused(
+                RowText.line(
+                    "\(older.joined(separator: ", ")) would ignore the settings: upgrade all members first"
+                ))
+        }
+        let ordered = ClusterSetting.allCases.compactMap { setting in
+            changes[setting].map { (setting, $0) }
+        }
+        var consequences = ordered.compactMap { consequence(of: $0, becoming: $1, record, survey) }
+        if !record.inherited.values.isEmpty,
+            ordered.contains(where: { $0.isOfBackups && $1 != nil })
+        {
+            consequences.append(
+                "This discards the inactive backup settings, which \"martlet backup resume\" would use."
+            )
+        }
+        if credentials != nil, let place = changes[.bucket]??.text,
+            place != record.backup.values[.bucket]?.text
+        {
+            consequences += try otherClusters(in: place, besides: record, flags)
+        }
+        try ConfigClient.confirm(consequences, flags)
+        try client.change(secrets: .with { $0.credentials = [credentials?.text].compactMap { $0 } })
+        { change, _ in
+            for (setting, value) in ordered {
+                if setting.isOfBackups {
+                    change.backup.values[setting] = value
+                } else {
+                    change.values[setting] = value
+                }
+            }
+            if let credentials {
+                change.backup.credentials = BucketCredentials.id(of: credentials.text)
+            }
+            if change.backup.values[.bucket] == nil { change.backup.credentials = "" }
+        }
+        for (setting, value) in ordered {
+            Console.printLine(
+                RowText.line(
+                    "\(setting.rawValue) \(value.map { "is \($0.text)" } ?? "follows the flags")"))
+        }
+        if changes[.bucket] ?? nil != nil,
+            survey.reporting.contains(where: { $0.report.config?.key == "" })
+        {
+            Console.warn("martlet: the backups are not encrypted: see Encryption.md")
+        }
+    }
+
+    /// A warning if a bucket has another cluster's backups; the members report one that cannot be read.
+    private static func otherClusters(
+        in place: String, besides record: ConfigRecord, _ flags: CommandFlags
+    )
+        throws(CommandError) -> [String]
+    {
+        let source = try BackupSource(flags, allowsPlain: true)
+        guard case .success(let contents) = Result(catching: { try source.contents(of: place) })
+        else { return [] }
+        let chains = (contents.encrypted?.chains ?? []) + (contents.plain?.chains ?? [])
+        let timelines = chains.map(\.name.timeline) + contents.scheduled.compactMap(\.timeline)
+        let own = record.ancestors + [record.timeline.idText]
+        guard let other = timelines.map(\.idText).first(where: { !own.contains($0) }) else {
+            return []
+        }
+        return [
+            "\(place) has the backups of another cluster, with the timeline \(other). Restores from there will need "
+                + "--timeline. To bring that cluster back, use \"martlet cluster restore\" instead."
+        ]
+    }
+
+    /// What would be lost or stopped if a setting got this value, or else followed the flags again.
+    private static func consequence(
+        of setting: ClusterSetting, becoming value: SettingValue?, _ record: ConfigRecord,
+        _ survey: Survey
+    ) -> String? {
+        let stored = (record.values + record.backup.values)[setting]
+        guard value != stored else { return nil }
+        func number(_ text: String) -> Int64? {
+            if case .success(let value) = Result(catching: { try setting.parse(text) }) {
+                value.number
+            } else {
+                nil
+            }
+        }
+        let used = survey.reporting.map(\.report.bytesInUse).max() ?? 0
+        let texts = survey.reporting.compactMap { _, report -> String? in
+            guard let now = report.config?[setting] else { return nil }
+            let next = value?.text ?? now.flagText
+            // A number of revisions cannot be compared with a time, so it counts as the loss that it may be.
+            let (before, after) = (number(now.text) ?? .max, number(next) ?? 1)
+            switch setting {
+            case .historyRetention where after > 0 && (before == 0 || after < before):
+                return "History beyond \(next) will be compacted; the retention is \(now.text) now."
+            case .quota where after > 0 && after <= used:
+                return
+                    "Puts will be refused, because the store uses \(Units.size(used)), more than \(next)."
+            case .archiveRetention where after < before && report.has(.archives):
+                return "The archive will lose what is older than \(next); it keeps \(now.text) now."
+            case .keep where after < before && report.backupIntervalSeconds > 0:
+                return "All but the newest \(next) scheduled backups will be deleted."
+            case .interval where after < before && report.backupIntervalSeconds > 0:
+                return
+                    "The scheduled backups will reach less far back, unless you raise backup-keep."
+            case .continuous where after < before:
+                return "Changes will no longer be archived. The archive's files stay."
+            case .bucket where now.text != "none":
+                return
+                    "Backups will no longer go to the present bucket. Its files stay, and undo needs --from for them."
+            default: return nil
+            }
+        }
+        return texts.first
+    }
+
+    // MARK: list
+
+    private static func list(_ flags: CommandFlags) throws(CommandError) {
+        let (format, client) = (try OutputFormat(flags), try ConfigClient(flags))
+        let (response, survey) = (try client.read(), try client.survey())
+        let record = response.record
+        var (rows, objects) = ([["NAME", "VALUE", "ORIGIN", "NOTE"]], [JSON]())
+        for setting in ClusterSetting.allCases {
+            let members = flagValues(of: setting, survey, bucket: response.flagBucket)
+            let (given, distinct) = (members.filter(\.isGiven), Set(members.map(\.text)))
+            let stored = (record.values + record.backup.values)[setting]?.text
+            let value = stored ?? (distinct.count == 1 ? distinct.first : nil)
+            let origin = stored != nil ? "cluster" : given.isEmpty ? "default" : "flag"
+            let inactive = record.inherited.values[setting]?.text
+            let shown = stored != nil ? given : value == nil ? members : []
+            let groups = Set(shown.map(\.text)).sorted().map { text in
+                "\(text) on \(shown.filter { $0.text == text }.map(\.member).joined(separator: ", "))"
+            }.joined(separator: "; ")
+            let notes = [
+                groups.isEmpty
+                    ? nil : stored == nil ? groups : "overrides --\(setting.flag): \(groups)",
+                inactive.map { "inactive since a restore: \($0)" },
+            ]
+            rows.append([
+                setting.rawValue, value ?? "differs", origin,
+                notes.compactMap { $0 }.joined(separator: "; "),
+            ])
+            objects.append(
+                JSON([
+                    ("name", JSON(setting.rawValue)), ("value", JSON(value)),
+                    ("origin", JSON(origin)),
+                    (
+                        "flags",
+                        JSON(
+                            given.map {
+                                JSON([("member", JSON($0.member)), ("value", JSON($0.text))])
+                            })
+                    ),
+                    ("inactive_value", JSON(inactive)),
+                ]))
+        }
+        let key =
+            record.backup.hasKey
+            ? record.backup.key : record.requiresKey ? record.inherited.key : ""
+        let hasCredentials = !record.backup.credentials.isEmpty
+        guard !format.isJSON else {
+            return try format.finish([
+                ("settings", JSON(objects)), ("recovery_key", JSON(key.isEmpty ? nil : key)),
+                ("stored_credentials", JSON(hasCredentials)),
+            ])
+        }
+        var lines = TextTable.lines(rows).map { String($0.trimmed) }
+        let encrypting = survey.reporting.filter { $0.report.config?.key.isEmpty == false }.map(
+            \.name)
+        let encryption =
+            !key.isEmpty
+            ? "Backups are encrypted for \(key)."
+            : encrypting.isEmpty
+                ? "Backups are not encrypted."
+                : "Only the backups of \(encrypting.joined(separator: ", ")) are encrypted so far."
+        lines += ["", RowText.line(encryption)]
+        if hasCredentials { lines.append("The members use stored credentials for the bucket.") }
+        for member in survey.members where member.report?.config == nil {
+            lines.append(
+                RowText.line(
+                    "The flags of \(member.name) are not known: it does not respond, or runs an older release."
+                ))
+        }
+        Console.printLine(lines.joined(separator: "\n"))
+    }
+
+    /// - Parameter bucket: the responding member's, which stands for the digest if all members have the same.
+    private static func flagValues(of setting: ClusterSetting, _ survey: Survey, bucket: String)
+        -> [(member: String, text: String, isGiven: Bool)]
+    {
+        let all = survey.reporting.compactMap { name, report in
+            report.config?[setting].map { (name, $0) }
+        }
+        let isKnown = setting == .bucket && !bucket.isEmpty && Set(all.map(\.1.flagText)).count == 1
+        return all.map { ($0, isKnown ? bucket : $1.flagText, $1.isFlagGiven) }
+    }
+}

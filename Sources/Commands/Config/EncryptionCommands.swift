@@ -1,0 +1,136 @@
+// EncryptionCommands.swift: `martlet backup encrypt`, `keygen` and `resume`.
+// Belongs here: their flags and messages. Never here: the steps of a change (ConfigClient.swift).
+
+internal import Backup
+internal import Diagnostics
+internal import Etcd
+internal import Offline
+
+enum EncryptionCommands {
+    static let all = [
+        Command(
+            words: ["backup", "encrypt"],
+            spec: CommandSpec(
+                usage: "backup encrypt", purpose: "encrypt the backups, and print the recovery key",
+                summary: """
+                    Turns on encryption of scheduled backups and of the archive, in a cluster with a managed CA, and
+                    prints the recovery key. Every member must be up. Other clusters use --martlet-backup-key-file.
+                    """,
+                fileCount: 0,
+                flags: [
+                    CommandFlag(
+                        "rotate", default: "false",
+                        "Replace the recovery key. The new one also opens older backups."),
+                    CommandFlag(
+                        "off", default: "false", "Write plain backups again, in any cluster."),
+                    ConfigClient.yesFlag,
+                ] + EndpointFlags.all),
+            run: encrypt),
+        Command(
+            words: ["backup", "keygen"],
+            spec: CommandSpec(
+                usage: "backup keygen", purpose: "print a new key for --martlet-backup-key-file",
+                summary: "Prints a new recovery key, as age-keygen does. It changes nothing.",
+                fileCount: 0,
+                flags: [])
+        ) { (_) throws(CommandError) in Console.write(Array([try RecoveryKey()].text.utf8)) },
+        Command(
+            words: ["backup", "resume"],
+            spec: CommandSpec(
+                usage: "backup resume",
+                purpose: "continue the backups of the cluster that this one replaces",
+                summary: """
+                    Declares a restored or recovered cluster the replacement of the original, and activates the backup
+                    settings that it has inherited. Never run it on a test restore.
+                    """,
+                fileCount: 0, flags: [ConfigClient.yesFlag] + EndpointFlags.all),
+            run: resume),
+    ]
+
+    private static func encrypt(_ flags: CommandFlags) throws(CommandError) {
+        let (rotates, isOff) = (try flags.boolean("rotate"), try flags.boolean("off"))
+        guard !rotates || !isOff else { throw .usage("give either --rotate or --off") }
+        let client = try ConfigClient(flags)
+        let record = try client.read().record
+        guard !isOff else {
+            let text =
+                "Backups will be written in plain. The encrypted ones stay, and need the recovery key."
+            try ConfigClient.confirm(record.requiresKey ? [text] : [], flags)
+            try client.change { change, _ in change.backup.key = BackupConfig.noKey }
+            return Console.printLine("Backups are not encrypted.")
+        }
+        guard rotates || !record.requiresKey else {
+            let key = record.backup.hasKey ? record.backup.key : record.inherited.key
+            throw .refused("backups are encrypted already, for \(key). --rotate replaces the key")
+        }
+        let (key, hadBucket) = (
+            try RecoveryKey(), try client.survey().newest?.config?[.bucket]?.text != "none"
+        )
+        // The key is printed before the commit, so that no backup can depend on a key that nobody has seen.
+        try client.change(secrets: .with { $0.keys = key.text }) { () throws(CommandError) in
+            Console.warn(
+                "This is the recovery key. Keep it away from the hosts and from the bucket:\n")
+            guard Console.write(Array("\(key.text)\n".utf8)) else {
+                throw .refused(
+                    "nothing was changed, because the key cannot be written to standard output")
+            }
+        } _: { change, _ in
+            change.backup.key = key.recipient
+        }
+        Console.warn("\nBackups are encrypted from now on, for \(key.recipient).")
+        guard try client.awaitRecoveryRecord(for: key.recipient) else {
+            throw .refused(
+                "the key is in use, but it restores nothing until the leader has written the recovery record. Keep any "
+                    + "former key too, until \"martlet status\" reports no problem with the backups"
+            )
+        }
+        if record.backup.hasKey {
+            Console.warn(
+                "This key also opens the retained backups, whereas the former one opens no new ones."
+            )
+        } else if hadBucket {
+            Console.warn(
+                "Earlier backups stay in plain until you delete them: see \"martlet backup list\".")
+        }
+    }
+
+    private static func resume(_ flags: CommandFlags) throws(CommandError) {
+        let client = try ConfigClient(flags)
+        let inherited = try client.read().record.inherited
+        guard !inherited.values.isEmpty else {
+            throw .refused(
+                "the cluster has no inactive backup settings: see \"martlet config list\"")
+        }
+        let place = inherited.values[.bucket].map { ", and write to \($0.text)" } ?? ""
+        try ConfigClient.confirm(
+            [
+                "This cluster will replace the one that it was restored from\(place). That one must be gone."
+            ], flags)
+        if let place = inherited.values[.bucket]?.text {
+            let source = try BackupSource(flags, allowsPlain: true)
+            // Only the members need to have access to the bucket.
+            switch Result(catching: { try source.contents(of: place) }) {
+            case .success(let contents):
+                try source.checkNobodyWrites(after: contents, to: place, by: inherited)
+            case .failure(let error):
+                Console.warn("martlet: cannot check whether that cluster still writes: \(error)")
+            }
+        }
+        try resume(by: client)
+    }
+
+    static func resume(by client: ConfigClient) throws(CommandError) {
+        var values: [SettingValue] = []
+        try client.change { change, record in
+            values =
+                record.inherited.values.isEmpty ? record.backup.values : record.inherited.values
+            guard !record.inherited.values.isEmpty else { return }
+            (change.backup.values, change.backup.credentials) = (
+                values, record.inherited.credentials
+            )
+            change.resumes = true
+        }
+        let text = values.map { "\($0.name)=\($0.text)" }.joined(separator: " ")
+        Console.printLine(RowText.line("Backups continue with \(text)"))
+    }
+}

@@ -1,0 +1,264 @@
+// ClusterRestoreCommand.swift: `martlet cluster restore`: a cluster's first member, from its encrypted backups alone.
+// Belongs here: its flags, and the order of its steps. Never here: the backups (LostCluster.swift), paths and systemd
+// (ManagedHost.swift).
+// The settings are written last, as in CreateCommand.swift. The backup settings stay inactive until the member serves.
+
+internal import Backup
+internal import Diagnostics
+internal import Etcd
+internal import Glibc
+internal import Machine
+internal import Member
+internal import Offline
+internal import Server
+internal import Settings
+internal import Storage
+internal import Transport
+
+enum ClusterRestoreCommand {
+    static let command = Command(
+        words: ["cluster", "restore"],
+        spec: CommandSpec(
+            usage: "cluster restore",
+            purpose: "bring back a cluster after the loss of all its hosts",
+            summary: """
+                Makes this host the first member of a cluster with the data, settings and CA from encrypted backups,
+                and prints the command for the other hosts. With --replace, applications keep their certificates, and
+                backups continue in the same place. With --copy, the cluster gets a new CA, and writes nothing there.
+                A bucket is accessed with the AWS_* variables. After an interruption, run it again.
+                """,
+            fileCount: 0, takesMoreFiles: true,
+            flags: [
+                CommandFlag(
+                    "from", default: "",
+                    "s3://BUCKET/PREFIX or the directory of the backups, or a scheduled backup there."
+                ),
+                CommandFlag(
+                    "replace", default: "false",
+                    "The old cluster is gone, and this one takes its place."),
+                CommandFlag(
+                    "copy", default: "false",
+                    "This is a rehearsal or a copy, and the old cluster may go on."),
+                CommandFlag(
+                    "to", default: "",
+                    "The point to restore: \(HistoryPoint.acceptedFormats). Defaults to the newest."
+                ),
+                ArchiveCatalog.timelineFlag, BackupSource.keyFlag, ConfigClient.yesFlag,
+            ] + ManagedHost.flags + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount)),
+        run: run)
+
+    /// In the CA folder, from the moment that the store is complete until the command has ended.
+    private static let markerName = "restoring"
+
+    private static func run(_ flags: CommandFlags) throws(CommandError) {
+        let replaces = try flags.boolean("replace")
+        guard !flags.text("from").isEmpty, flags.operands.isEmpty,
+            try replaces != flags.boolean("copy")
+        else {
+            throw .usage(
+                "usage: martlet cluster restore --from s3://BUCKET/PREFIX, with --replace if the old cluster is gone, "
+                    + "or --copy for a rehearsal; see --help")
+        }
+        let (host, deadline) = (try ManagedHost(flags), try flags.deadline(after: "wait"))
+        let marker = "\(host.folder.path)/\(markerName)"
+        let request =
+            "\(replaces) \(flags.text("from")) \(flags.text("to")) \(flags.text("timeline"))"
+        let isRepeated = InputFile.isFile(marker) && ProcessStatistics.text(of: marker) == request
+        let (isManaged, hasRecord) = (try host.isManaged(), try !host.folder.record().isEmpty)
+        guard isRepeated || !isManaged && !hasRecord else {
+            throw .refused(
+                "this host has the files of a member. Use a fresh host, or stop the member and move "
+                    + "\(host.settingsFile), \(host.folder.path) and its data directory away")
+        }
+        if isManaged {
+            try host.checkUnchanged(flags)
+            Console.printLine("This host has the restored data already.")
+        } else {
+            try restore(on: host, replaces: replaces, flags) { () throws(CommandError) in
+                try host.folder.write(markerName, request)
+            }
+        }
+        guard try host.start() else {
+            unlink(marker)
+            let resumes = try !host.folder.backupConfig().values.isEmpty
+            let first = resumes ? "\"martlet backup resume\" continues the backups, and " : ""
+            return Console.printLine(
+                "Then \(first)\"martlet token create\" prints the command for another host.")
+        }
+        let start = try MemberStart(host)
+        let survey = try start.wait(until: deadline).survey
+        let urls = start.endpoints.urls.map(\.description).joined(separator: ",")
+        Console.printLine("This host serves clients at \(urls).")
+        let client = ConfigClient(start.endpoints)
+        // The other hosts can join even if the bucket cannot be written.
+        let resumption = Result { () throws(CommandError) in
+            if try !client.read().record.inherited.values.isEmpty {
+                try EncryptionCommands.resume(by: client)
+            }
+        }
+        try TokenCommands.invite(
+            Int64(max(1, 3 - survey.members.count)), seconds: TokenCommands.defaultSeconds,
+            by: CAClient(start.endpoints))
+        unlink(marker)
+        guard case .failure(let error) = resumption else { return }
+        throw .refused(
+            "the cluster is restored, but its backups need \"martlet backup resume\": \(error)")
+    }
+
+    private static func restore(
+        on host: ManagedHost, replaces: Bool, _ flags: CommandFlags,
+        mark: () throws(CommandError) -> Void
+    ) throws(CommandError) {
+        let source = try BackupSource(flags, allowsPlain: false)
+        guard !source.keys.isEmpty else {
+            throw .usage(
+                "name the recovery key with --recovery-key-file, or in MARTLET_RECOVERY_KEY")
+        }
+        let (node, configuration) = try host.member()
+        try JoinCommand.checkNoData(on: host, node, configuration, mayBeUnfinished: true)
+        let plan = try host.plan(flags, name: configuration.name, detected: HostAddresses.reachable)
+        try host.checkPorts(of: plan, besides: configuration)
+        let lost = try LostCluster(flags, source)
+        guard !lost.record.ca.isEmpty else {
+            throw .refused(
+                "the cluster did not manage its CA, so use \"martlet snapshot restore\": see Backup.md"
+            )
+        }
+        let settings = try host.settings(
+            of: plan, changes: JoinCommand.inherited(lost.record.flags))
+        let member = try host.member(with: settings)
+        var store = StorePlan(
+            cluster: try NewCluster(
+                try refusingOnError { try member.load().configuration },
+                lookup: SystemResolver().hostLookup()),
+            directory: host.dataDirectory, logFolder: nil, bump: try flags.bump())
+        Console.printLine(lost.description)
+        if replaces {
+            try lost.checkDoesNotRespond()
+            if lost.record.ca.authorities.map(\.pin) != lost.heir.ca.authorities.map(\.pin) {
+                Console.warn(
+                    "This brings back the CA of that timeline. The later timeline \(lost.heir.timeline.idText) has "
+                        + "another: unless that was a copy, run \"martlet ca rotate\", and issue certificates again."
+                )
+            }
+            try ConfigClient.confirm(
+                [
+                    "Its members do not respond, but they may only be cut off. If they come back, two clusters will "
+                        + "accept your applications' writes. Confirm that the old cluster is gone permanently."
+                ], flags)
+            try source.checkNobodyWrites(
+                after: lost.contents, to: lost.place, by: lost.record.config.backup)
+        }
+        let (config, secrets) = try inheritance(from: lost, replaces: replaces)
+        try host.whileStopped { () throws(CommandError) in
+            try JoinCommand.checkNoData(on: host, node, configuration, mayBeUnfinished: true)
+            // A backup that cannot be read must leave the host ready for another attempt.
+            try build(&store, from: lost, with: config, flags)
+            try mark()
+            try host.folder.add(secrets)
+            try host.folder.store(config.backup)
+            if replaces {
+                try keepCA(of: lost.record, for: plan, in: host.folder)
+            } else {
+                _ = try CreateCommand.createCA(for: plan, in: host.folder)
+            }
+            try host.folder.renew(
+                name: plan.name, hosts: plan.hosts + (try InitCommand.hosts(flags)))
+            try host.write(settings: settings)
+        }
+        Console.printLine(
+            replaces
+                ? "Applications keep their certificates. If a lost host's disk may be in other hands, see "
+                    + "\"Rotate the CA\" in ManagedCA.md."
+                : "This copy has a CA of its own, and does not write to \(RowText.line(lost.place)). It makes no "
+                    + "backups until you run \"martlet backup encrypt\" with --rotate or --off."
+        )
+    }
+
+    /// The settings and secrets of the new cluster; a copy gets nothing that leads to the original's backups.
+    private static func inheritance(from lost: LostCluster, replaces: Bool) throws(CommandError)
+        -> (ConfigRecord, BackupSecrets)
+    {
+        var (config, secrets) = (lost.record.config, BackupSecrets.empty)
+        (config.backup, config.inherited) = (.empty, .empty)
+        let keys = try RecoveryKey.all(in: lost.heir.keys, from: "the recovery record").adding(
+            lost.contents.store.keys)
+        config.backup.key = keys[0].recipient
+        guard replaces else { return (config, secrets) }
+        (secrets.keys, config.backup.values) = (keys.text, lost.record.config.backup.values)
+        if lost.heir.timeline != lost.record.timeline {
+            config.ancestors = lost.heir.config.ancestors + [lost.heir.timeline.idText]
+            config.ancestors.removeAll { $0 == lost.record.timeline.idText }
+        }
+        if case .success(let bucket) = Result(catching: {
+            try ClusterSetting.bucket.parse(lost.place)
+        }) {
+            config.backup.values[.bucket] = bucket
+        }
+        guard let bucket = config.backup.values[.bucket]?.text else {
+            // The directory is not inherited, and `martlet status` warns of the missing archive.
+            config.backup.values[.continuous] = nil
+            return (config, secrets)
+        }
+        // After a restore from a directory, this shell may have no AWS settings.
+        if case .success(let access) = Result(catching: {
+            try ArchiveLocation.access(ProcessArguments.environment, for: bucket)
+        }),
+            let credentials = try BucketCredentials(access)
+        {
+            (secrets.credentials, config.backup.credentials) = (
+                [credentials.text], BucketCredentials.id(of: credentials.text)
+            )
+            Console.printLine("The members will store this shell's access key for the bucket.")
+        }
+        return (config, secrets)
+    }
+
+    /// Only this host is in the record, so that no former one can fetch a key or join.
+    private static func keepCA(of lost: RecoveryRecord, for plan: MemberPlan, in folder: CAFolder)
+        throws(CommandError)
+    {
+        var record = lost.ca
+        try folder.add(keys: lost.caKeys, among: record.authorities.map(\.pin))
+        let pin = try folder.key(of: .member).publicKey.pin
+        (record.timeline, record.generation) = (0, record.generation + 1)
+        record.hosts = [.with { ($0.name, $0.pin) = (plan.name, pin) }]
+        try folder.follow(record)
+    }
+
+    private static func build(
+        _ store: inout StorePlan, from lost: LostCluster, with config: ConfigRecord,
+        _ flags: CommandFlags
+    )
+        throws(CommandError)
+    {
+        // No other restore, even of the same state at the same address, may get this cluster's ID.
+        store.salt = [.random(in: 0 ... .max)]
+        switch lost.state {
+        case .archived(let catalog, let target):
+            store.amend = config.write
+            try store.make(of: target, in: catalog, mayRaiseBump: !flags.isGiven("bump-revision"))
+        case .scheduled(let backup):
+            store.amend = { (connection) throws(StorageError) in
+                try config.write(on: connection)
+                // A snapshot in etcd's format has no timeline.
+                let meta = MetaTable(connection: connection)
+                try meta.set(.parentTimeline, to: Int64(bitPattern: backup.timeline ?? 0))
+                try meta.set(.parentRevision, to: backup.revision)
+            }
+            let highest =
+                lost.contents.scheduled.map(\.revision) + [
+                    lost.contents.encrypted?.highestRevision(around: backup.timeline ?? 0) ?? 0
+                ]
+            store.skip(
+                past: highest.max() ?? 0, from: backup.revision,
+                mayRaiseBump: !flags.isGiven("bump-revision"))
+            let file = try lost.contents.location.file(of: backup, beside: store.directory)
+            let snapshot = try SnapshotFile(
+                decrypting: file, as: backup.name, with: lost.contents.store.keys,
+                beside: store.directory)
+            try snapshot.checkIntegrity(isQuiet: false)
+            try store.make(of: snapshot)
+        }
+    }
+}

@@ -1,0 +1,142 @@
+// StorePlan.swift: builds a new cluster's store from a snapshot or an archive.
+// Belongs here: the order of the steps, the report. Never here: files (StoreBuilder), etcd's records (Migration/).
+
+internal import Backup
+internal import Etcd
+internal import Formatting
+internal import Member
+internal import Offline
+internal import Server
+internal import Settings
+internal import Storage
+
+/// The location and cluster of a new store; shared by restore and import.
+struct StorePlan {
+    let cluster: NewCluster
+    let directory: String
+    /// A separate log directory; nil to keep the log in `directory`.
+    let logFolder: String?
+    var bump: RevisionBump
+    var output = OutputFormat.text
+    /// Further numbers that become part of the cluster ID.
+    var salt: [UInt64] = []
+    /// Changes the tables last.
+    var amend: (Connection) throws(StorageError) -> Void = { _ in }
+}
+
+extension StorePlan {
+    init(_ flags: CommandFlags) throws(CommandError) {
+        let configuration = try flags.configuration()
+        cluster = try NewCluster(configuration, lookup: SystemResolver().hostLookup())
+        directory = try DefaultDataDirectory.path(configuration, isForNewStore: true)
+        logFolder = configuration.logFolder
+        bump = try flags.bump()
+    }
+
+    func begin() throws(CommandError) -> StoreBuilder {
+        try DataLayout(directory).beginStore(logFolder: logFolder)
+    }
+
+    /// Verifies a database and copies it into the new directory.
+    func adopt(_ image: MartletImage) throws(CommandError) -> StoreBuilder {
+        let progress = Progress("checking the database", total: 1)
+        try image.verify()
+        progress.finish()
+        let builder = try begin()
+        try builder.adopt(image)
+        return builder
+    }
+
+    /// Raises the bump past the revisions that the clients of an earlier restore, with the same bump, have seen.
+    mutating func skip(past highest: Int64, from revision: Int64, mayRaiseBump: Bool) {
+        guard bump.amount > 0, highest - revision > bump.amount / 2 else { return }
+        guard !mayRaiseBump else { return bump.amount += highest - revision }
+        Console.warn(
+            "martlet: clients may have seen revisions up to \(highest) and beyond: "
+                + "--bump-revision=\(bump.amount) may use numbers again")
+    }
+
+    /// Builds the store from a point of an archive.
+    mutating func make(of target: ArchiveTarget, in catalog: ArchiveCatalog, mayRaiseBump: Bool)
+        throws(CommandError)
+    {
+        for warning in target.warnings { Console.warn("martlet: \(warning)") }
+        let highest = catalog.highestRevision(around: target.chain.name.timeline)
+        skip(past: highest, from: target.revision, mayRaiseBump: mayRaiseBump)
+        let rebuild = try ArchiveRebuild(from: catalog.store, beside: directory)
+        _ = try rebuild.run(to: target)
+        try finish(
+            try adopt(try rebuild.image()),
+            madeFrom: [rebuild.databaseHash, UInt64(target.revision)],
+            point: JSON(target.fields))
+    }
+
+    /// Builds the store from a snapshot file; the caller has already verified the checksum if required.
+    func make(of snapshot: SnapshotFile) throws(CommandError) {
+        switch snapshot.kind {
+        case .martlet:
+            let builder = try adopt(try MartletImage(snapshot.file))
+            try finish(builder, madeFrom: [try builder.databaseHash()])
+        case .etcd:
+            if snapshot.checksum == nil {
+                try EtcdDirectory.checkStandalone(snapshot.file, disk: PosixDisk())
+            }
+            try make(of: try EtcdStore(snapshot.file), replay: nil)
+        }
+    }
+
+    /// Builds the store from an etcd database and the WAL entries after it.
+    ///
+    /// - Parameter add: writes additional data, such as API v2 keys.
+    func make(
+        of store: EtcdStore, replay: EtcdReplay?,
+        add: (StoreBuilder) throws(CommandError) -> Void = { _ in }
+    ) throws(CommandError) {
+        let summary = try store.verify(isQuiet: false)
+        let builder = try begin()
+        try EtcdImporter(store, into: builder, cluster: cluster).run()
+        try replay?.run(on: builder, cluster: cluster)
+        try add(builder)
+        try finish(
+            builder, madeFrom: [UInt64(summary.hash)] + (replay.map { [$0.lastIndex] } ?? []))
+    }
+
+    /// Writes the new cluster and the member's identity, and prints the result.
+    ///
+    /// - Parameters:
+    ///   - source: numbers that identify the content; they become part of the cluster ID.
+    ///   - hasAllRevisions: whether no revision was lost, so that clients can resume from cached ones.
+    ///   - point: the restored point of an archive, for the JSON output.
+    func finish(
+        _ builder: StoreBuilder, madeFrom source: [UInt64], hasAllRevisions: Bool = false,
+        point: JSON = .null
+    ) throws(CommandError) {
+        let seededCluster = cluster.seeded(
+            with: source + salt + [UInt64(bump.amount), bump.marksCompacted ? 1 : 0])
+        var revision: Int64 = 0
+        try builder.write { (connection) throws(StorageError) in
+            try seededCluster.write(on: connection)
+            try FormatTable(connection: connection).beginCluster()
+            try bump.write(on: connection)
+            try amend(connection)
+            revision = try KeyReader(connection: connection).currentRevision()
+        }
+        try builder.finish(seededCluster.stored, seed: .random(in: 0 ... .max))
+        let identity = seededCluster.identity
+        output.printLine(
+            "made \(directory): member \(identity.member.idText) of cluster "
+                + "\(identity.clusterID.idText) with \(Units.count(cluster.members.count, "member")), "
+                + "revision \(revision)"
+        )
+        if bump.amount > 0 {
+            output.printLine(RevisionBump.effect)
+        } else if !hasAllRevisions {
+            output.printLine(RevisionBump.advice)
+        }
+        try output.finish([
+            ("data_dir", JSON(directory)), ("cluster_id", JSON(identity.clusterID.idText)),
+            ("member_id", JSON(identity.member.idText)), ("revision", JSON(revision)),
+            ("point", point),
+        ])
+    }
+}

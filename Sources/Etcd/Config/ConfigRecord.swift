@@ -1,0 +1,149 @@
+// ConfigRecord.swift: the replicated record of the cluster settings.
+// Belongs here: fields and their numbers. Never here: the rules for changing it (ConfigRecord+Rules.swift), parsing
+// values (ClusterSetting+Values.swift).
+// Invariant: nothing in the record is secret. It names keys and credentials, which members keep in files.
+
+/// A setting that `martlet config` manages; the raw value is its flag's name, without "martlet-".
+package enum ClusterSetting: String, CaseIterable, Sendable {
+    case historyRetention = "auto-compaction-retention"
+    case quota = "quota-backend-bytes"
+    case bucket = "backup-s3"
+    case continuous = "backup-continuous"
+    case rpo = "backup-rpo"
+    case archiveRetention = "backup-retention"
+    case interval = "backup-interval"
+    case keep = "backup-keep"
+
+    package var isOfBackups: Bool { self != .historyRetention && self != .quota }
+
+    package var flag: String { isOfBackups ? "martlet-\(rawValue)" : rawValue }
+}
+
+package struct SettingValue: FieldMessage, Hashable {
+    package var name = ""
+    package var text = ""
+    /// Milliseconds, bytes or a count; 0 for "off" and "false".
+    package var number: Int64 = 0
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &name)
+        try fields.field(2, &text)
+        try fields.field(3, &number)
+    }
+}
+
+extension [SettingValue] {
+    package subscript(setting: ClusterSetting) -> SettingValue? {
+        get { first { $0.name == setting.rawValue } }
+        set {
+            let others = filter { $0.name != setting.rawValue }
+            self = (others + [newValue].compactMap { $0 }).sorted { $0.name < $1.name }
+        }
+    }
+}
+
+/// The settings that decide where and how backups are written.
+package struct BackupConfig: FieldMessage, Hashable {
+    /// The value of `key` after encryption was turned off.
+    package static let noKey = "off"
+
+    package var values: [SettingValue] = []
+    /// The ID of the bucket's credentials; empty if each member uses its own AWS settings.
+    package var credentials = ""
+    /// The public half of the recovery key, as an age recipient; empty if the cluster has not recorded one.
+    package var key = ""
+
+    package static var empty: Self { Self() }
+
+    package var hasKey: Bool { !key.isEmpty && key != Self.noKey }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &values)
+        try fields.field(2, &credentials)
+        try fields.field(3, &key)
+    }
+}
+
+/// A change of the settings; some wait until every member has found that it can follow them.
+package struct ConfigChange: FieldMessage, Hashable {
+    package struct Response: FieldMessage, Hashable {
+        package var member: UInt64 = 0
+        /// Empty if the member accepts.
+        package var refusal = ""
+
+        package static var empty: Self { Self() }
+
+        package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields)
+            throws(Fields.Failure)
+        {
+            try fields.field(1, &member)
+            try fields.field(2, &refusal)
+        }
+    }
+
+    /// A random number; 0 for no change.
+    package var id: UInt64 = 0
+    /// The generation of the record from which the change was derived.
+    package var generation: UInt64 = 0
+    package var values: [SettingValue] = []
+    package var backup = BackupConfig.empty
+    /// Whether the change declares this cluster the replacement of the one that it was restored from.
+    package var resumes = false
+    /// Whether a leader has proposed it to record a key; it then needs no command to commit it.
+    package var isAutomatic = false
+    package var responses: [Response] = []
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &id)
+        try fields.field(2, &generation)
+        try fields.field(3, &values)
+        try fields.field(4, &backup)
+        try fields.field(5, &resumes)
+        try fields.field(6, &isAutomatic)
+        try fields.field(7, &responses)
+    }
+}
+
+package struct ConfigRecord: FieldMessage, Hashable {
+    /// The timeline for which `backup` is in force.
+    package var timeline: UInt64 = 0
+    /// Counts the committed changes.
+    package var generation: UInt64 = 0
+    /// The settings that any copy of the cluster may follow.
+    package var values: [SettingValue] = []
+    package var backup = BackupConfig.empty
+    /// The backup settings of the cluster that this one was restored from; only their key has an effect.
+    package var inherited = BackupConfig.empty
+    /// The timelines, in hexadecimal, through which `inherited` has come.
+    package var ancestors: [String] = []
+    /// The timelines whose clusters were declared gone.
+    package var replaces: [String] = []
+    package var proposal = ConfigChange.empty
+    /// The ID of the last committed change, by which a repeated request is recognized.
+    package var lastChange: UInt64 = 0
+
+    package static var empty: Self { Self() }
+
+    /// Whether no member may write plain backups.
+    package var requiresKey: Bool { backup.hasKey || backup.key.isEmpty && inherited.hasKey }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &timeline)
+        try fields.field(2, &generation)
+        try fields.field(3, &values)
+        try fields.field(4, &backup)
+        try fields.field(5, &inherited)
+        try fields.field(6, &ancestors)
+        try fields.field(7, &replaces)
+        try fields.field(8, &proposal)
+        try fields.field(9, &lastChange)
+    }
+}

@@ -1,0 +1,110 @@
+// ConfigRecord+Rules.swift: how requests and restores change the record of the cluster settings.
+// Belongs here: proposals, and what a copy of a cluster inherits. Never here: tables (Executor+Config.swift), what a
+// member checks before it accepts a proposal (ConfigKeeper+Proposals.swift).
+
+package import Etcd
+
+extension ConfigRecord {
+    private static let ancestorsMax = 16
+
+    /// Applies a request; returns why it is refused, in which case the record is unchanged.
+    package mutating func apply(_ request: ConfigRequest, members: [UInt64]) -> String? {
+        let change = request.change
+        guard request.action != .read, change.id != lastChange else { return nil }
+        switch request.action {
+        case .propose: return propose(change, isVerified: request.isVerified)
+        case .cancel: if proposal.id == change.id { proposal = .empty }
+        case .respond where proposal.id == change.id:
+            let responders = change.responses.map(\.member)
+            proposal.responses.removeAll { responders.contains($0.member) }
+            proposal.responses += change.responses
+            if proposal.isAutomatic, awaited(among: members).isEmpty { commit(proposal) }
+        case .commit:
+            guard proposal.id == change.id else { return Self.overtaken }
+            guard awaited(among: members).isEmpty else {
+                return "not all members have accepted the change: try again"
+            }
+            commit(proposal)
+        default: break
+        }
+        return nil
+    }
+
+    package static let overtaken = "another change of the settings came in between: try again"
+
+    /// The members that have not accepted the proposal.
+    package func awaited(among members: [UInt64]) -> [UInt64] {
+        #if SIMULATION
+            if ConfigBug.majorityAccepts.isPlanted, proposal.responses.count > members.count / 2 {
+                return []
+            }
+        #endif
+        return members.filter { member in
+            !proposal.responses.contains { $0.member == member && $0.refusal.isEmpty }
+        }
+    }
+
+    private mutating func propose(_ change: ConfigChange, isVerified: Bool) -> String? {
+        guard change.id != proposal.id else { return nil }
+        var isCurrent = change.generation == generation
+        #if SIMULATION
+            if ConfigBug.staleChangeWins.isPlanted { isCurrent = true }
+        #endif
+        guard isCurrent, !change.isAutomatic || proposal.id == 0 || proposal.isAutomatic else {
+            return Self.overtaken
+        }
+        let movesBackups =
+            change.backup.values != backup.values || change.backup.credentials != backup.credentials
+        guard isVerified || !movesBackups && !change.resumes else {
+            return
+                "without certificates or users, anybody could redirect the backups, so their settings come only "
+                + "from flags: see Settings.md"
+        }
+        if needsAllMembers(change) { proposal = change } else { commit(change) }
+        return nil
+    }
+
+    /// A change that only limits or stops something must also work while a member is down.
+    private func needsAllMembers(_ change: ConfigChange) -> Bool {
+        let (old, new) = (backup, change.backup)
+        let isNewPlace =
+            new.values[.bucket] != old.values[.bucket] || new.credentials != old.credentials
+        return new.key != old.key || change.resumes || isNewPlace && new.values[.bucket] != nil
+            || new.values[.continuous]?.number == 1 && old.values[.continuous]?.number != 1
+    }
+
+    private mutating func commit(_ change: ConfigChange) {
+        if change.resumes { replaces = ancestors }
+        if change.resumes || change.backup.values != backup.values { dropInherited() }
+        (values, backup, lastChange, proposal) = (change.values, change.backup, change.id, .empty)
+        generation += 1
+    }
+
+    /// The inherited key stays, because only an explicit change may end encryption.
+    mutating func dropInherited() {
+        (inherited.values, inherited.credentials) = ([], "")
+    }
+
+    /// The record as a cluster with another history must see it: its backups would go to the original's place.
+    package func inheritedBy(_ successor: UInt64) -> ConfigRecord {
+        var record = self
+        (record.timeline, record.proposal) = (successor, .empty)
+        #if SIMULATION
+            if ConfigBug.copyKeepsBackups.isPlanted { return record }
+        #endif
+        if !backup.values.isEmpty {
+            (record.inherited.values, record.inherited.credentials) = (
+                backup.values, backup.credentials
+            )
+        }
+        if !backup.key.isEmpty { record.inherited.key = backup.hasKey ? backup.key : "" }
+        #if SIMULATION
+            if ConfigBug.restoreEndsEncryption.isPlanted { record.inherited.key = "" }
+        #endif
+        if successor != timeline, timeline != 0 {
+            record.ancestors = (ancestors + [timeline.idText]).suffix(Self.ancestorsMax)
+        }
+        (record.backup, record.replaces) = (.empty, [])
+        return record
+    }
+}

@@ -1,0 +1,195 @@
+// Backups.swift: runs a member's scheduled and continuous backups, and replaces them when their settings change.
+// Belongs here: assembly, and which member writes. Never here: making a backup, choosing the settings
+// (ConfigKeeper.swift).
+
+internal import Backup
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import Offline
+internal import Raft
+internal import Settings
+internal import Storage
+internal import Synchronization
+
+/// One thread at a time starts, changes and stops the backups; any may use `scheduler`.
+final class Backups: @unchecked Sendable {
+    // @unchecked Sendable: `running` is locked, and the other variables belong to the caller of `follow`.
+
+    struct Plan: Equatable {
+        var settings: BackupSettings
+        /// The first one encrypts; none for plain backups.
+        var keys: [RecoveryKey] = []
+        /// The parts of the record from which the plan was made.
+        fileprivate let source: [BackupConfig]
+
+        init(_ record: ConfigRecord, settings: BackupSettings) {
+            (self.settings, source) = (settings, [record.backup, record.inherited])
+        }
+    }
+
+    private struct Running {
+        /// Nil while backups are suspended.
+        let plan: Plan?
+        let archive: ArchiveThread
+        var scheduler: BackupScheduler?
+        var recovery: RecoveryThread?
+    }
+
+    let identity: Identity
+    let inbox: ReplicaInbox
+    let logger: Logger
+    let reader: ConfigReader
+    /// Set once, before the first `follow`.
+    var checkpoints: CheckpointWork?
+    var ca: CAKeeper?
+
+    let configuration: Configuration
+    let store: OpenedStore
+    let disk: any Disk
+    let clocks: PeerClocks
+    let metrics: Metrics
+    private let running = Mutex<Running?>(nil)
+    private var isStarted = false
+
+    /// - Throws: if the flags name a key file that cannot be read, or a bucket without valid AWS settings.
+    init(
+        _ configuration: Configuration, _ identity: Identity, _ store: OpenedStore,
+        _ disk: PacedDisk,
+        _ inbox: ReplicaInbox, _ clocks: PeerClocks, _ metrics: Metrics, _ logger: Logger
+    ) throws(NodeError) {
+        (self.configuration, self.identity, self.store) = (configuration, identity, store)
+        (self.disk, self.inbox, self.clocks) = (disk.forBackups, inbox, clocks)
+        (self.metrics, self.logger, reader) = (metrics, logger, ConfigReader(store.pages))
+        if reader.current?.record.backup.credentials.isEmpty != false {
+            _ = try configuration.backup.openBucket(partBytes: 0)
+        }
+        if case let file = configuration.backup.keyFile, !file.isEmpty,
+            case .failure(let error) = Result(catching: { try RecoveryKey.all(inFile: file) })
+        {
+            throw .configuration(.conflict(text: "--martlet-backup-key-file: \(error)"))
+        }
+    }
+
+    var scheduler: BackupScheduler? { running.withLock { $0?.scheduler } }
+
+    var isContinuous: Bool { running.withLock { $0?.plan?.settings.isContinuous == true } }
+
+    var recoveryState: RecoveryThread.State {
+        running.withLock { $0?.recovery }?.state ?? RecoveryThread.State()
+    }
+
+    func follow(_ plan: Plan) throws(NodeError) {
+        guard running.withLock({ $0?.plan != plan }) else { return }
+        replace(
+            with: plan,
+            bucket: try plan.settings.openBucket(
+                partBytes: configuration.memoryBudget.uploadPartBytes))
+    }
+
+    /// Writes nothing, but goes on reporting the archive's lag.
+    func suspend() {
+        if running.withLock({ $0 == nil || $0?.plan != nil }) { replace(with: nil, bucket: nil) }
+    }
+
+    private func replace(with plan: Plan?, bucket: S3Bucket?) {
+        stopSchedule()
+        running.withLock { $0?.archive }?.stop()
+        for warning in bucket?.warnings ?? [] { logger.warning("\(warning)") }
+        let isWriter = writerCheck(for: plan)
+        var next = Running(
+            plan: plan, archive: ArchiveThread(self, plan, bucket, isDesignatedWriter: isWriter))
+        if let plan {
+            next.scheduler = makeScheduler(plan, bucket, isWriter)
+            next.recovery = RecoveryThread(self, plan, bucket, isDesignatedWriter: isWriter)
+        }
+        running.withLock { [next] in $0 = next }
+        if isStarted { start() }
+    }
+
+    func start() {
+        isStarted = true
+        let parts = running.withLock { $0 }
+        parts?.scheduler?.start()
+        parts?.archive.start()
+        parts?.recovery?.start()
+    }
+
+    func stopSchedule() {
+        let parts = running.withLock { $0 }
+        parts?.recovery?.stop()
+        parts?.scheduler?.stop()
+    }
+
+    /// Writes the last changes to the archive.
+    func stopArchive() { running.withLock { $0.take() }?.archive.stop() }
+
+    /// Returns a check for whether this member should currently make backups and write the archive.
+    private func writerCheck(for plan: Plan?) -> @Sendable () -> Bool {
+        let (status, source) = (inbox.status, configuration.backup.source)
+        return { [member = identity.member, reader] in
+            // Without an incarnation there is no data yet.
+            guard status.replica.incarnation != 0, source == .member || status.raft.leader == member
+            else { return false }
+            // A plan that the database has outdated, as a plain one after a catch-up, must not write once more.
+            guard let plan else { return true }
+            return reader.current.map { [$0.record.backup, $0.record.inherited] } == plan.source
+        }
+    }
+
+    private func makeScheduler(
+        _ plan: Plan, _ bucket: S3Bucket?, _ isWriter: @escaping @Sendable () -> Bool
+    )
+        -> BackupScheduler?
+    {
+        guard let backupMetrics = metrics.backup else { return nil }
+        let (status, directory) = (inbox.status, plan.settings.directory)
+        return BackupScheduler(
+            settings: plan.settings, key: plan.keys.first, identity: identity, pages: store.pages,
+            dataDirectory: configuration.dataDirectory, disk: disk,
+            uploader: bucket.map {
+                BackupUploader(to: $0, from: directory, metrics: backupMetrics, logger: logger)
+            },
+            metrics: backupMetrics, logger: logger,
+            mayBeStale: { status.raft.leader == nil || status.appends.isStalled },
+            gapStart: { [standby = metrics.standby] in standby.report.record.gapStart },
+            isDesignatedWriter: { status.published.access != .incomplete && isWriter() })
+    }
+
+    /// The archive's folder in the bucket or, without one, in the backup directory.
+    func archive(of plan: Plan, in bucket: S3Bucket?, stopping: StopSignal) -> any ArchiveStore {
+        let folder = plan.keys.isEmpty ? ArchiveLocation.folder : ArchiveLocation.encryptedFolder
+        guard var bucket else {
+            let (directory, data) = (plan.settings.directory, configuration.dataDirectory)
+            return DirectoryArchive(
+                "\(directory)/\(folder)", disk: disk, writer: identity.member.rawValue
+            ) {
+                PosixDisk().sharesSpace(directory, with: data)
+                    ? BackupWriter.storeReserveBytes : BackupWriter.reserveBytes
+            }
+        }
+        bucket.failsFast = true
+        return S3Archive(bucket, root: folder, stopping: stopping)
+    }
+
+    /// Makes the requests that backups to a bucket need, with an object of its own; returns why one has failed.
+    func probe(_ settings: BackupSettings, isEncrypted: Bool, stopping: StopSignal) -> String? {
+        do {
+            guard var bucket = try settings.openBucket(partBytes: 0) else { return nil }
+            bucket.failsFast = true
+            let place = S3Archive(bucket, root: "", stopping: stopping)
+            let name = "martlet-probe-\(identity.member.idText)"
+            try place.write(name, [0])
+            // A policy may rightly forbid deletions, and the object is then overwritten by the next probe.
+            defer { _ = Result { try place.remove(name) } }
+            guard settings.isContinuous || isEncrypted else { return nil }
+            _ = try place.read(name)
+            let folder = isEncrypted ? ArchiveLocation.encryptedFolder : ArchiveLocation.folder
+            _ = try place.list(folder, after: "", before: nil)
+            return nil
+        } catch {
+            return "\(error)"
+        }
+    }
+}

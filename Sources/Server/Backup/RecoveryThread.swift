@@ -1,0 +1,149 @@
+// RecoveryThread.swift: keeps the recovery record beside the encrypted backups, and looks there for a successor.
+// Belongs here: when it is written, and what goes into it. Never here: its format (EncryptedArchive.swift).
+
+internal import Backup
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import Raft
+internal import Settings
+internal import Synchronization
+internal import Transport
+
+final class RecoveryThread: @unchecked Sendable {
+    // @unchecked Sendable: `places` belongs to the thread.
+    struct State: Equatable {
+        /// Why the record could not be written.
+        var failure = ""
+        /// The timeline of a cluster that has replaced this one, or 0.
+        var successor: UInt64 = 0
+        /// Whether this member has yet to write the record with its present key.
+        var isPending = false
+    }
+
+    private let places: [EncryptedArchive]
+    private let content: @Sendable () -> RecoveryRecord?
+    private let isDesignatedWriter: @Sendable () -> Bool
+    private let status: SharedStatus
+    private let logger: Logger
+    private let stopping = StopSignal()
+    private let ended = StopSignal()
+    private let found = Mutex(State(isPending: true))
+
+    private static let pollNanoseconds: UInt64 = 1_000_000_000
+    private static let checkMilliseconds: UInt64 = 30_000
+    private static let retryMilliseconds: UInt64 = 5000
+
+    /// Nil unless the member writes encrypted backups.
+    init?(
+        _ backups: Backups, _ plan: Backups.Plan, _ bucket: S3Bucket?,
+        isDesignatedWriter: @escaping @Sendable () -> Bool
+    ) {
+        let buckets: [S3Bucket?] =
+            (bucket == nil ? [] : [bucket]) + (plan.settings.directory.isEmpty ? [] : [nil])
+        guard !plan.keys.isEmpty, !buckets.isEmpty else { return nil }
+        places = buckets.map { [stopping] in
+            EncryptedArchive(backups.archive(of: plan, in: $0, stopping: stopping), keys: plan.keys)
+        }
+        (self.isDesignatedWriter, status, logger) = (
+            isDesignatedWriter, backups.inbox.status, backups.logger
+        )
+        var effective = backups.configuration
+        effective.backup = plan.settings
+        content = { [reader = backups.reader, ca = backups.ca, effective] in
+            reader.current.flatMap { Self.record($0, effective, ca: ca?.view.withLock { $0 }) }
+        }
+    }
+
+    var state: State { found.withLock { $0 } }
+
+    /// Nil while a part is missing, so that a complete record is never replaced by less.
+    private static func record(
+        _ state: ConfigReader.State, _ configuration: Configuration, ca: CAKeeper.View?
+    )
+        -> RecoveryRecord?
+    {
+        guard state.record.timeline != 0,
+            ca.map({
+                !$0.keys.isEmpty
+                    && PrivateKey.all(pem: $0.keys).count == $0.record.authorities.count
+            }) != false
+        else { return nil }
+        return .with { record in
+            (record.timeline, record.config) = (state.record.timeline, state.record)
+            record.config.proposal = .empty
+            for setting in configuration.givenSettings where setting.isOfBackups {
+                record.config.backup.values[setting] = setting.value(in: configuration)
+            }
+            (record.ca, record.caKeys) = (ca?.record.withoutTokens ?? .empty, ca?.keys ?? "")
+            (record.flags, record.peerURLs) = (
+                configuration.inheritedSettings, state.members.flatMap(\.peerURLs)
+            )
+        }
+    }
+
+    func start() {
+        _ = SystemThread { [self] in
+            var last: (record: RecoveryRecord?, due: Tick) = (nil, MonotonicClock.now)
+            repeat {
+                // A member of the old cluster that comes back alone must find the successor too.
+                let writes = isDesignatedWriter()
+                guard writes || status.raft.leader == nil else {
+                    found.withLock { $0 = State() }
+                    last.record = nil
+                    continue
+                }
+                guard let record = content(),
+                    writes && record != last.record || MonotonicClock.now >= last.due
+                else { continue }
+                let pause =
+                    visitPlaces(record, writes: writes)
+                    ? Self.checkMilliseconds : Self.retryMilliseconds
+                last = (writes ? record : nil, MonotonicClock.now.advanced(milliseconds: pause))
+            } while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds)
+            ended.trigger()
+        }
+    }
+
+    /// Abandons the thread if its disk or bucket is unresponsive.
+    func stop() {
+        stopping.trigger()
+        _ = ended.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds)
+    }
+
+    /// Returns whether all places have responded.
+    private func visitPlaces(_ record: RecoveryRecord, writes: Bool) -> Bool {
+        let before = state
+        var (successor, failure): (UInt64, ArchiveError?) = (0, nil)
+        for place in places {
+            do throws(ArchiveError) {
+                successor = try place.successor(of: record.timeline) ?? successor
+                guard writes else { continue }
+                let stored = try place.recoveryRecords()
+                try place.write(record, unlessAmong: stored)
+                try place.announce(record, among: stored)
+            } catch {
+                failure = error
+            }
+        }
+        guard !stopping.isTriggered else { return true }
+        if let failure, before.failure.isEmpty {
+            logger.error(
+                "failed to write the recovery record; will retry", metadata: ["error": "\(failure)"]
+            )
+        }
+        if successor != 0, successor != before.successor {
+            logger.error(
+                "a restored cluster has replaced this one, so stop one of the two",
+                metadata: ["timeline": "\(successor.idText)"])
+        }
+        let text =
+            failure == nil ? "" : "it cannot write the recovery record, for the reason in its log"
+        found.withLock {
+            ($0.failure, $0.isPending) = (text, failure != nil)
+            if successor != 0 || failure == nil { $0.successor = successor }
+        }
+        return failure == nil
+    }
+}

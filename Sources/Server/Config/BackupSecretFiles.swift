@@ -1,0 +1,117 @@
+// BackupSecretFiles.swift: the recovery keys and bucket credentials that a member with a managed CA keeps.
+// Belongs here: their names and contents. Never here: when they change (ConfigKeeper.swift).
+//
+//   backup.key      every recovery key, as a file of age identities
+//   bucket-ID       credentials: AWS variables, and the bucket's CAs; ID is the file's digest
+//   backup.config   the last `BackupConfig`, for commands on this host, and to keep encryption on after a restore
+
+package import Backup
+package import Etcd
+internal import Machine
+package import Offline
+package import Settings
+internal import Storage
+
+extension CAFolder {
+    private static let credentialsPrefix = "bucket-"
+
+    package func recoveryKeys() throws(CommandError) -> [RecoveryKey] {
+        try bytes("backup.key").isEmpty ? [] : try RecoveryKey.all(inFile: "\(path)/backup.key")
+    }
+
+    package func backupConfig() throws(CommandError) -> BackupConfig {
+        BackupConfig(valid: try bytes("backup.config")) ?? .empty
+    }
+
+    package func store(_ config: BackupConfig) throws(CommandError) {
+        if try config != backupConfig() { try write("backup.config", config.encoded()) }
+    }
+
+    /// Adds secrets; no key is ever removed, because retained backups may need it.
+    package func add(_ secrets: BackupSecrets) throws(CommandError) {
+        if !secrets.keys.isEmpty {
+            let keys = try RecoveryKey.all(in: secrets.keys, from: "the request")
+            try write("backup.key", try recoveryKeys().adding(keys).text)
+        }
+        for text in secrets.credentials {
+            try write(Self.credentialsPrefix + BucketCredentials.id(of: text), text)
+        }
+    }
+
+    /// Nil if this member lacks them.
+    package func credentials(_ id: String) throws(CommandError) -> BucketCredentials? {
+        guard id.utf8.count == 32, id.allSatisfy(\.isHexDigit) else { return nil }
+        let name = Self.credentialsPrefix + id
+        let text = String(decoding: try bytes(name), as: UTF8.self)
+        return BucketCredentials.id(of: text) == id
+            ? BucketCredentials(text: text, file: "\(path)/\(name)") : nil
+    }
+
+    /// The IDs of all stored credentials.
+    func storedCredentials() throws(CommandError) -> [String] {
+        let ids = try refusingOnError { try PosixDisk().list(path) }
+            .filter { $0.hasPrefix(Self.credentialsPrefix) }
+            .map { String($0.dropFirst(Self.credentialsPrefix.count)) }
+        return try ids.map { (id) throws(CommandError) in try credentials(id) == nil ? [] : [id] }
+            .flatMap { $0 }
+    }
+
+    func removeCredentials(_ id: String) throws(CommandError) {
+        try refusingOnError { try PosixDisk().remove("\(path)/\(Self.credentialsPrefix)\(id)") }
+    }
+}
+
+/// A static access key, with the endpoint that it is for.
+package struct BucketCredentials {
+    package let text: String
+    fileprivate var file = ""
+
+    package static func id(of text: String) -> String {
+        SHA256.text(Array(SHA256.of(Array(text.utf8)).prefix(16)))
+    }
+
+    /// The variables of this process, with these in place of its AWS settings.
+    package var environment: [String: String] {
+        var variables = ProcessArguments.environment.filter { !$0.key.hasPrefix("AWS_") }
+        (variables["AWS_CONFIG_FILE"], variables["AWS_SHARED_CREDENTIALS_FILE"]) = (
+            "/dev/null", "/dev/null"
+        )
+        for line in text.split(separator: "\n") {
+            let (name, value) = String(line).splitOnce(at: "=")
+            if Self.names.contains(name) { variables[name] = value }
+        }
+        // A reader of certificates skips the other lines.
+        if text.contains("-----BEGIN") { variables["AWS_CA_BUNDLE"] = file }
+        return variables
+    }
+
+    private static let names = [
+        "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION", "AWS_ENDPOINT_URL",
+    ]
+}
+
+extension BucketCredentials {
+    /// One must fit into a request, and three into a peer's response.
+    private static let bundleBytesMax = 300 << 10
+
+    /// Nil unless the access is by a key that does not expire.
+    package init?(_ access: BucketAccess) throws(CommandError) {
+        let key: AccessKey
+        switch access.source {
+        case .key(let found), .profileKey(let found): key = found
+        default: return nil
+        }
+        guard key.sessionToken.isEmpty else { return nil }
+        let endpoint = access.endpoint
+        let isAmazon = endpoint.isVirtualHosted && endpoint.url.host.contains(".amazonaws.")
+        let values = [key.id, key.secret, access.region] + (isAmazon ? [] : ["\(endpoint.url)"])
+        let cas =
+            access.trustedCAFile.isEmpty
+            ? [] : try InputFile.contents(of: access.trustedCAFile, bytesMax: Self.bundleBytesMax)
+        // The random line keeps the ID, which is not secret, from confirming a guess of the key.
+        let salt = SHA256.text((0..<16).map { _ in .random(in: 0...255) })
+        text =
+            "# \(salt)\n" + zip(Self.names, values).map { "\($0)=\($1)\n" }.joined()
+            + String(decoding: cas, as: UTF8.self)
+    }
+}

@@ -1,0 +1,313 @@
+// ConfigKeeper.swift: makes a member follow the cluster settings, without a restart.
+// Belongs here: the thread, choosing the key, fetching secrets, reporting. Never here: requests and proposals
+// (ConfigKeeper+Proposals.swift), running backups (Backups.swift), the record's rules (ConfigRecord+Rules.swift).
+// Invariant: a member that should encrypt and cannot writes no backup at all.
+
+internal import Backup
+internal import Diagnostics
+internal import Etcd
+internal import Logging
+internal import Machine
+internal import Member
+internal import Offline
+internal import Raft
+internal import Settings
+internal import Storage
+internal import Synchronization
+
+final class ConfigKeeper: @unchecked Sendable {
+    // @unchecked Sendable: `thread` belongs to the owner, and the other variables to the thread once it runs.
+
+    let flags: Configuration
+    /// Nil unless the member manages a CA.
+    let ca: CAKeeper?
+    let backups: Backups
+    let inbox: ReplicaInbox
+    let member: MemberID
+    let logger: Logger
+    let stopping = StopSignal()
+    var proposals = ProposalProgress()
+
+    /// What admitted hosts may fetch; the credentials are by ID.
+    private let shared = Mutex<(keys: String, credentials: [String: String])>(("", [:]))
+    private let directory: DataDirectory
+    private let observer: MemberObserver
+    private var client: BootstrapClient
+    private var thread: SystemThread?
+    private var followed: ConfigReader.State?
+    private var failure = ""
+    private var loggedFailure = ""
+    private var recovery = RecoveryThread.State()
+    private var nextCheck = Tick(milliseconds: 0)
+    /// The stored credentials that the record did not name at the last sweep.
+    private var unused: (ids: [String], since: Tick) = ([], Tick(milliseconds: 0))
+
+    private static let tickNanoseconds: UInt64 = 500_000_000
+    /// How often a key file is read again, and a failure retried.
+    private static let checkMilliseconds: UInt64 = 5000
+    /// Longer than a request takes from storing its credentials to naming them in the record.
+    private static let sweepMilliseconds: UInt64 = 60_000
+
+    /// Applies the settings in the database, as far as that needs no other member.
+    init(
+        _ flags: Configuration, _ directory: DataDirectory, _ backups: Backups, _ ca: CAKeeper?,
+        _ client: BootstrapClient, _ observer: MemberObserver
+    ) {
+        (self.flags, self.directory, self.backups, self.ca) = (flags, directory, backups, ca)
+        (inbox, member, logger) = (backups.inbox, backups.identity.member, backups.logger)
+        (self.client, self.observer) = (client, observer)
+        (self.client.failureLevel, self.client.stopping) = (.debug, stopping)
+        follow(backups.reader.current)
+    }
+
+    func start() {
+        backups.start()
+        thread = SystemThread { [self] in
+            while stopping.pause(until: MonotonicClock.nanoseconds + Self.tickNanoseconds) {
+                guard let state = backups.reader.current else { continue }
+                let isDue = MonotonicClock.now >= nextCheck
+                guard isDue || state != followed || backups.recoveryState != recovery else {
+                    continue
+                }
+                fetchSecrets(for: state)
+                follow(state)
+                if exchange(&loggedFailure, with: failure) != failure, !failure.isEmpty {
+                    logger.error(
+                        "cannot write backups as they are configured",
+                        metadata: ["error": "\(failure)"])
+                }
+                handleProposals(state)
+                let isWaiting = state.record.proposal.id != 0 || state.record.timeline == 0
+                nextCheck = MonotonicClock.now.advanced(
+                    milliseconds: isWaiting ? 1000 : Self.checkMilliseconds)
+            }
+        }
+    }
+
+    func stop() {
+        stopping.trigger()
+        thread.take()?.join()
+    }
+
+    // MARK: following the record
+
+    private func follow(_ state: ConfigReader.State?) {
+        let record = state?.record ?? .empty
+        var effective = flags.overridden(by: record.values + record.backup.values)
+        var plan = Backups.Plan(record, settings: effective.backup)
+        var failure = ""
+        do throws(CommandError) {
+            guard let state else { throw .refused("its database cannot be read") }
+            try storeCopy(of: record)
+            plan.keys = try keys(for: record)
+            // The mark precedes this member's acceptance of a key, and so the commit.
+            let isProposed = ca != nil && record.proposal.backup.hasKey
+            try mark(isEncrypted: !plan.keys.isEmpty || record.requiresKey || isProposed)
+            try checkIsNoClone(state)
+            plan.settings = try completing(effective.backup, with: record.backup)
+            effective.backup = plan.settings
+            try refusingOnError { try backups.follow(plan) }
+        } catch {
+            failure = "\(error)"
+            if record.requiresKey { _ = Result { try mark(isEncrypted: true) } }
+            if state == nil { nextCheck = MonotonicClock.now }
+            backups.suspend()
+        }
+        if let before = followed?.record, record.generation > before.generation {
+            logChange(from: before, to: record)
+        }
+        (self.failure, followed, recovery) = (failure, state, backups.recoveryState)
+        inbox.status.settings.follow(record, archiveLocation: effective.backup.archiveLocation)
+        observer.follow(
+            effective, report(state ?? ConfigReader.State(), effective, key: plan.keys.first))
+    }
+
+    private func mark(isEncrypted: Bool) throws(CommandError) {
+        try refusingOnError { try directory.markEncryption(isEncrypted) }
+    }
+
+    /// A sole member at an address that its cluster does not list may be a copy of the real one.
+    private func checkIsNoClone(_ state: ConfigReader.State) throws(CommandError) {
+        let own = flags.initialAdvertisePeerURLs.map(\.description)
+        guard !state.record.backup.values.isEmpty, state.members.count == 1,
+            !state.members[0].peerURLs.contains(where: own.contains)
+        else { return }
+        throw .refused(
+            "it may be a clone, because the member list lacks its --initial-advertise-peer-urls")
+    }
+
+    /// Adds the stored credentials, and turns the archive off if it has no place.
+    func completing(_ settings: BackupSettings, with config: BackupConfig) throws(CommandError)
+        -> BackupSettings
+    {
+        var settings = settings
+        if settings.bucket == nil, settings.directory.isEmpty { settings.isContinuous = false }
+        guard !config.credentials.isEmpty else { return settings }
+        guard let credentials = try ca?.folder.credentials(config.credentials) else {
+            throw .refused("it lacks the bucket's stored credentials")
+        }
+        settings.bucketEnvironment = credentials.environment
+        return settings
+    }
+
+    // MARK: keys
+
+    /// The keys in this member's file.
+    func heldKeys() throws(CommandError) -> [RecoveryKey] {
+        guard flags.backup.keyFile.isEmpty else {
+            return try RecoveryKey.all(inFile: flags.backup.keyFile)
+        }
+        return try ca?.folder.recoveryKeys() ?? []
+    }
+
+    /// The key that the record should have; this host's copy knows of changes since a restored backup was made.
+    func wantedKey(for record: ConfigRecord) throws(CommandError) -> String {
+        guard flags.backup.keyFile.isEmpty else { return try heldKeys()[0].recipient }
+        let copy = try ca?.folder.backupConfig().key ?? ""
+        return [record.backup.key, copy, record.inherited.key].first { !$0.isEmpty } ?? ""
+    }
+
+    /// The key that encrypts, followed by the others; none for plain backups.
+    private func keys(for record: ConfigRecord) throws(CommandError) -> [RecoveryKey] {
+        let recipient = record.backup.hasKey ? record.backup.key : try wantedKey(for: record)
+        guard !recipient.isEmpty, recipient != BackupConfig.noKey else { return [] }
+        let held = try heldKeys()
+        guard let key = held.first(where: { $0.recipient == recipient }) else {
+            throw .refused("backups are encrypted, and it lacks the recovery key of \(recipient)")
+        }
+        return [key].adding(held)
+    }
+
+    private func storeCopy(of record: ConfigRecord) throws(CommandError) {
+        guard let ca, record.timeline != 0 else { return }
+        let source = record.backup.values.isEmpty ? record.inherited : record.backup
+        try ca.withFolder { () throws(CommandError) in
+            var copy = try ca.folder.backupConfig()
+            (copy.values, copy.credentials) = (source.values, source.credentials)
+            if !record.backup.key.isEmpty { copy.key = record.backup.key }
+            try ca.folder.store(copy)
+        }
+    }
+
+    /// The caller holds the folder's lock.
+    func shareSecrets(in folder: CAFolder) throws(CommandError) {
+        var credentials: [String: String] = [:]
+        for id in try folder.storedCredentials() {
+            credentials[id] = try folder.credentials(id)?.text
+        }
+        let keys = try folder.recoveryKeys().text
+        shared.withLock { [credentials] in $0 = (keys, credentials) }
+    }
+
+    /// The response to a peer's request, which has the IDs of the credentials that it wants.
+    func secrets(for request: BackupSecrets) -> BackupSecrets {
+        let (keys, stored) = shared.withLock { $0 }
+        return .with {
+            ($0.keys, $0.credentials) = (
+                keys, request.credentials.prefix(3).compactMap { stored[$0] }
+            )
+        }
+    }
+
+    /// Asks the other members for what the record names and this one lacks; `follow` reports what stays missing.
+    private func fetchSecrets(for state: ConfigReader.State) {
+        guard let ca else { return }
+        let configs = [state.record.backup, state.record.inherited, state.record.proposal.backup]
+        let ids = configs.map(\.credentials).filter { !$0.isEmpty }
+        func isComplete() throws(CommandError) -> Bool {
+            let (keys, stored) = (try heldKeys(), try ca.folder.storedCredentials())
+            try ca.withFolder { () throws(CommandError) in try shareSecrets(in: ca.folder) }
+            if MonotonicClock.now.since(unused.since) >= Self.sweepMilliseconds {
+                let surplus = stored.filter { !ids.contains($0) }
+                for id in surplus where unused.ids.contains(id) {
+                    try ca.folder.removeCredentials(id)
+                }
+                unused = (surplus, MonotonicClock.now)
+            }
+            return ids.allSatisfy(stored.contains)
+                && configs.filter(\.hasKey).map(\.key).allSatisfy(keys.map(\.recipient).contains)
+        }
+        let request = BackupSecrets.with { $0.credentials = ids }.encoded()
+        do throws(CommandError) {
+            var urls = state.members.filter { $0.id != member.rawValue }.flatMap(\.peerURLs)[...]
+            while try !isComplete(), let url = urls.popFirst().flatMap(EndpointURL.init(valid:)) {
+                guard
+                    var secrets = client.sendRequest(url, .backupSecretsRequest, request).flatMap(
+                        BackupSecrets.init(valid:))
+                else { continue }
+                secrets.credentials.removeAll { !ids.contains(BucketCredentials.id(of: $0)) }
+                try ca.withFolder { [secrets] () throws(CommandError) in try ca.folder.add(secrets)
+                }
+            }
+        } catch {
+            logger.debug("cannot store the secrets of the backups", metadata: ["error": "\(error)"])
+        }
+    }
+
+    // MARK: reporting
+
+    private func logChange(from before: ConfigRecord, to record: ConfigRecord) {
+        let (old, new) = (
+            before.values + before.backup.values, record.values + record.backup.values
+        )
+        var changes = ClusterSetting.allCases.filter { old[$0] != new[$0] }.map { setting in
+            new[setting].map { setting == .bucket ? "\($0.name) set" : "\($0.name)=\($0.text)" }
+                ?? "\(setting.rawValue) unset"
+        }
+        if before.backup.credentials != record.backup.credentials { changes.append("credentials") }
+        if before.backup.key != record.backup.key, before.inherited.key != record.backup.key {
+            changes.append("recovery key \(record.backup.key.prefix(12))")
+        }
+        guard !changes.isEmpty else { return }
+        let text = changes.joined(separator: ", ")
+        logger.info("applied new cluster settings", metadata: ["changes": "\(text)"])
+        if inbox.status.raft.leader == member {
+            observer.events.add(.settings, of: "", "the settings changed: \(text)")
+        }
+    }
+
+    private func report(_ state: ConfigReader.State, _ effective: Configuration, key: RecoveryKey?)
+        -> ConfigReport
+    {
+        let (record, backup) = (state.record, effective.backup)
+        let (isScheduled, isOfLeader) = (!backup.directory.isEmpty, backup.source == .leader)
+        func shown(_ setting: ClusterSetting, in configuration: Configuration) -> String {
+            let text = setting.value(in: configuration).text
+            guard setting == .bucket else { return text }
+            return text.isEmpty
+                ? "none" : "the bucket with the digest \(observer.digest(of: text).idText)"
+        }
+        let given = flags.givenSettings
+        var settings = ClusterSetting.allCases.map { setting in
+            ConfigReport.Setting.with {
+                ($0.name, $0.isFlagGiven) = (
+                    setting.rawValue, given.contains(setting)
+                )
+                ($0.text, $0.flagText) = (shown(setting, in: effective), shown(setting, in: flags))
+                $0.isShared =
+                    switch setting {
+                    // These have findings of their own, which include older releases.
+                    case .quota, .continuous: false
+                    case .historyRetention: effective.autoCompaction != .off
+                    case .bucket: isOfLeader && (isScheduled || backup.isContinuous)
+                    case .rpo, .archiveRetention: isOfLeader && backup.isContinuous
+                    case .interval, .keep: isOfLeader && isScheduled
+                    }
+            }
+        }
+        let keyFlag = (name: "the recovery key", text: key?.recipient ?? "none")
+        settings += (flags.sharedFlags + (failure.isEmpty ? [keyFlag] : [])).map { flag in
+            .with { ($0.name, $0.text, $0.isShared) = (flag.name, flag.text, true) }
+        }
+        return .with {
+            ($0.generation, $0.settings, $0.key) = (
+                record.generation, settings, key?.recipient ?? ""
+            )
+            $0.hasClusterSettings = !record.values.isEmpty || !record.backup.values.isEmpty
+            $0.failure = failure.isEmpty ? recovery.failure : failure
+            ($0.successor, $0.isRecordPending) = (recovery.successor, recovery.isPending)
+            $0.hasInheritedSettings = !record.inherited.values.isEmpty
+            $0.lacksInheritedArchive = state.lacksInheritedArchive
+        }
+    }
+}

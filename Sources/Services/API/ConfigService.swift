@@ -1,0 +1,48 @@
+// ConfigService.swift: the RPC of the cluster settings.
+// Belongs here: who may ask. Never here: values and secrets (ConfigKeeper+Proposals.swift), the record
+// (Executor+Config.swift).
+
+internal import Calls
+package import Etcd
+internal import Member
+
+/// The part of a member that validates settings and stores their secrets.
+package protocol ConfigPreparer: Sendable {
+    /// Whether the member verifies its clients' certificates.
+    var verifiesCertificates: Bool { get }
+
+    /// Turns a client's request into one for the leader, without its secrets; it may block.
+    func prepare(_ request: ConfigRequest, isVerified: Bool) -> ConfigRequest
+}
+
+final class ConfigService {
+    private let context: ServiceContext
+    private let replicaClient: ReplicaClient
+    private let auth: LoopAuth
+
+    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+        (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
+    }
+
+    var handlers: [Method: MethodHandler] { [.config: MethodHandler(handle)] }
+
+    private func handle(_ call: any ServiceCall, _ given: ConfigRequest) throws(CallFailure) {
+        guard let preparer = context.configPreparer else { throw CallFailure(.notCapable) }
+        // With users, the router has demanded the role root. With a managed CA, that role proves too little.
+        let isRoot = try auth.isEnabled() && context.signer == nil
+        let isVerified = isRoot || CAService.isAdministrator(call)
+        guard isVerified || !preparer.verifiesCertificates else {
+            throw CallFailure(.administratorRequired)
+        }
+        try replicaClient.compute(
+            call, { preparer.prepare(given, isVerified: isVerified).encoded() }
+        ) { [replicaClient] (bytes) throws(CallFailure) in
+            let request: ConfigRequest = try MethodHandler.decode(bytes ?? [], for: .config)
+            guard request.refusal.isEmpty else {
+                let response = ConfigResponse.with { $0.refusal = request.refusal }
+                return replicaClient.complete(call, response.encoded())
+            }
+            try replicaClient.submit(call, .control(.config(request)), bytes?.count ?? 0)
+        }
+    }
+}

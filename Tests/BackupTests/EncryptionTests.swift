@@ -1,0 +1,133 @@
+// EncryptionTests.swift: the age format, its authentication, and former keys.
+// Belongs here: files in memory. Never here: Debian's age, and processes (test_encryption.py).
+
+import Testing
+
+@testable import Backup
+@testable import Etcd
+@testable import Offline
+
+@Suite struct EncryptionTests {
+    private static let chunk = 64 << 10
+
+    private func bytes(_ count: Int) -> [UInt8] { (0..<count).map { UInt8($0 % 251) } }
+
+    @Test("age: the specification's identity has its recipient")
+    func identity() throws {
+        let text = "AGE-SECRET-KEY-1GFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPYYSJZGFPQ4EGAEX"
+        let keys = try RecoveryKey.all(
+            in: "\u{feff}# a comment\r\n \(text.lowercased()) \r\n\r\n", from: "file")
+        #expect(
+            keys.map(\.recipient) == [
+                "age1zvkyg2lqzraa2lnjvqej32nkuu0ues2s82hzrye869xeexvn73equnujwj"
+            ])
+        #expect(keys.map(\.text) == [text])
+        for wrong in [
+            String(text.dropLast()), text.replacing("Q4", with: "Q5"), keys[0].recipient, "", "é",
+        ] {
+            let error = #expect(throws: CommandError.self) {
+                try RecoveryKey.all(in: wrong, from: "file")
+            }
+            #expect(error?.description.contains("GFPYY") == false)
+        }
+    }
+
+    @Test(
+        "age: every size returns, and no cut at a chunk's end is accepted",
+        arguments: [0, 1, chunk - 1, chunk, chunk + 1, 2 * chunk])
+    func sizes(count: Int) throws {
+        let key = try RecoveryKey()
+        let file = AgeStream.encrypt(bytes(count), as: "name", with: key)
+        #expect(
+            try AgeStream.decrypt(file, as: "name", with: [try RecoveryKey(), key]) == bytes(count))
+        let start = try AgeHeader(reading: file, keys: [key], name: "name").bytes.count
+        for end in stride(from: start, to: file.count, by: Self.chunk + 16) {
+            #expect(throws: AgeError.altered) {
+                try AgeStream.decrypt(Array(file[..<end]), as: "name", with: [key])
+            }
+        }
+        #expect(throws: AgeError.altered) {
+            try AgeStream.decrypt(file + [0], as: "name", with: [key])
+        }
+    }
+
+    @Test("age: any changed bit, and any truncation, is refused")
+    func alterations() throws {
+        let key = try RecoveryKey()
+        let file = AgeStream.encrypt(bytes(20), as: "name", with: key)
+        for position in file.indices {
+            for name in ["name", nil] {
+                var changed = file
+                changed[position] ^= 1 << (position % 8)
+                #expect(throws: AgeError.self) {
+                    try AgeStream.decrypt(changed, as: name, with: [key])
+                }
+                #expect(throws: AgeError.self) {
+                    try AgeStream.decrypt(Array(file[..<position]), as: name, with: [key])
+                }
+            }
+        }
+    }
+
+    @Test("age: another name or key is named as the cause")
+    func causes() throws {
+        let (key, other) = (try RecoveryKey(), try RecoveryKey())
+        let file = AgeStream.encrypt([1], as: "one", with: key)
+        #expect(throws: AgeError.misnamed(writtenAs: "one")) {
+            try AgeStream.decrypt(file, as: "two", with: [key])
+        }
+        #expect(throws: AgeError.unknownKey(recipient: key.recipient)) {
+            try AgeStream.decrypt(file, as: "one", with: [other])
+        }
+        #expect(throws: AgeError.notEncrypted) {
+            try AgeStream.decrypt([1], as: "one", with: [key])
+        }
+    }
+
+    @Test("archive: a replaced cluster finds its successor, even after that has changed the key")
+    func successor() throws {
+        let volume = ModelPlace.Volume(ModelTime())
+        let old = EncryptedArchive(volume, keys: [try RecoveryKey()])
+        try old.write(.with { $0.timeline = 1 }, unlessAmong: [])
+        let new = EncryptedArchive(volume, keys: [try RecoveryKey()] + old.keys)
+        var record = RecoveryRecord.with { $0.timeline = 2 }
+        try new.announce(record, among: try new.recoveryRecords())
+        #expect(try old.successor(of: 1) == nil)
+        record.config.replaces = [UInt64(1).idText]
+        try new.announce(record, among: try new.recoveryRecords())
+        #expect(try old.successor(of: 1) == 2 && new.successor(of: 2) == nil)
+        // Without the key, nobody can forge a notice.
+        try EncryptedArchive(volume, keys: [try RecoveryKey()]).write("recovery/3.replaces.2", [])
+        #expect(try new.successor(of: 2) == nil)
+    }
+
+    @Test("archive: the newest key finds the former ones, and a former key opens nothing new")
+    func formerKeys() throws {
+        let (volume, old, new) = (
+            ModelPlace.Volume(ModelTime()), try RecoveryKey(), try RecoveryKey()
+        )
+        let record = RecoveryRecord.with { $0.timeline = 1 << 63 }
+        volume.createFolder("chain/")
+        let before = EncryptedArchive(volume, keys: [old])
+        try before.write("chain/old", [1])
+        try before.write(record, unlessAmong: [])
+        let after = EncryptedArchive(volume, keys: [new, old])
+        try after.write("chain/new", [2])
+        try after.write(record, unlessAmong: try after.recoveryRecords())
+        #expect(try EncryptedArchive(volume, keys: [new]).read("chain/old") == [1])
+        #expect(throws: ArchiveError.self) {
+            try EncryptedArchive(volume, keys: [old]).read("chain/new")
+        }
+    }
+
+    @Test("archive: a clock jump that no member has written is not listed")
+    func forgedJump() throws {
+        let (volume, folder) = (ModelPlace.Volume(ModelTime()), "chain/clock/")
+        let archive = EncryptedArchive(volume, keys: [try RecoveryKey()])
+        let names = [1, 2].map { NumberedName.text([$0, 5, 9], ".jump") }
+        volume.createFolder(folder)
+        try archive.write(folder + names[0], [])
+        try volume.write(folder + names[1], try volume.read(folder + names[0]))
+        #expect(try archive.list(folder, after: "", before: nil) == [names[0]])
+    }
+}
