@@ -31,6 +31,9 @@ backup:
   # A Secret whose keys become variables: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT_URL.
   # With EKS Pod Identity, give a role to the service accounts RELEASE and RELEASE-restore instead.
   secret: ""
+  # A Secret whose entry backup.key has a recovery key from `martlet backup keygen`. It encrypts the backups, and a
+  # restore reads them with it.
+  keySecret: ""
 
 # Starts the cluster from existing data. The Job RELEASE-restore fills the first member's volume, and the other members
 # copy from it. Only `helm install` does this, so the values may stay for upgrades, and a lost volume is never restored.

@@ -44,6 +44,18 @@ def test_backup_values_override_the_same_settings():
     assert member["envFrom"] == [{"secretRef": {"name": "aws"}}]
 
 
+def test_the_key_secret_reaches_the_members_and_the_restore(chart: Path):
+    manifest = installed(chart, "backup.keySecret=key,restore.from=s3://b/p")
+    members = the("StatefulSet", manifest)
+    volume, = (each for each in members["spec"]["template"]["spec"]["volumes"] if each["name"] == "backup-key")
+    mount, = (each for each in container(members)["volumeMounts"] if each["name"] == "backup-key")
+    path = f"{mount['mountPath']}/{volume['secret']['items'][0]['path']}"
+    assert volume["secret"]["secretName"] == "key"
+    assert {"name": "ETCD_MARTLET_BACKUP_KEY_FILE", "value": path} in container(members)["env"]
+    assert {"name": "MARTLET_RECOVERY_KEY", "valueFrom": {"secretKeyRef": {"name": "key", "key": "backup.key"}}} in (
+        container(the("Job", manifest, "martlet-restore"))["env"])
+
+
 @pytest.mark.parametrize(("values", "arguments"), [
     ("restore.from=s3://b/p,restore.to=3000000000", "snapshot restore s3://b/p --to=3000000000"),
     ("restore.from=s3://b/p,restore.flags={--timeline=7}", "snapshot restore s3://b/p --timeline=7"),

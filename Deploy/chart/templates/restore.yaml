@@ -109,6 +109,10 @@ spec:
             - {name: ETCD_NAME, value: {{ $name }}-0}
             - {name: ETCD_DATA_DIR, value: /var/lib/martlet/default}
             - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://{{ $name }}-0.{{ $name }}.{{ $namespace }}.svc:2380"}
+            {{- with (.Values.backup | default dict).keySecret }}
+            - name: MARTLET_RECOVERY_KEY
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: backup.key}}
+            {{- end }}
             {{- range $variable, $value := .Values.settings }}
             - {name: {{ $variable }}, value: {{ include "text" $value | quote }}}
             {{- end }}

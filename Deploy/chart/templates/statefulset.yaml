@@ -8,6 +8,9 @@
 {{- $_ := set $settings "ETCD_MARTLET_BACKUP_S3" . }}
 {{- $_ := set $settings "ETCD_MARTLET_BACKUP_CONTINUOUS" "true" }}
 {{- end }}
+{{- if $backup.keySecret }}
+{{- $_ := set $settings "ETCD_MARTLET_BACKUP_KEY_FILE" "/backup-key/backup.key" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -108,6 +111,9 @@ spec:
             - {name: tls, mountPath: /tls, readOnly: true}
             # For the plans of `martlet undo`, and for replaying an archive.
             - {name: scratch, mountPath: /var/tmp}
+            {{- if $backup.keySecret }}
+            - {name: backup-key, mountPath: /backup-key, readOnly: true}
+            {{- end }}
             {{- if $standby.caSecret }}
             - {name: source-ca, mountPath: /source-ca, readOnly: true}
             {{- end }}
@@ -119,6 +125,10 @@ spec:
           secret: {secretName: {{ include "secret" . }}, defaultMode: 0440}
         - name: scratch
           emptyDir: {}
+        {{- with $backup.keySecret }}
+        - name: backup-key
+          secret: {secretName: {{ quote . }}, defaultMode: 0440, items: [{key: backup.key, path: backup.key}]}
+        {{- end }}
         {{- with $standby.caSecret }}
         # Only the named keys are mounted, because the Secret may also have the CA's private key.
         - name: source-ca
