@@ -469,7 +469,7 @@ arm64-sim: sim-build
 
 # Creates Debian root file systems, which takes minutes and needs root.
 try-packages: deb tarball image
-	Packaging/try.sh $(SUITES)
+	$(PROGRAMS) Packaging/try.sh $(SUITES)
 
 # Data directories are kept. The development container's volumes can only be emptied.
 clean:

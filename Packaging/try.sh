@@ -4,11 +4,12 @@
 #   try.sh [SUITE...]      default: bookworm trixie; noble is Ubuntu 24.04
 # Needs root, apt's network, 3 GB of disk, and what deb.sh, tarball.sh and image.sh have left in .build/packages.
 # MARTLET_PACKAGES names another folder of packages, MARTLET_ROOTS a folder that keeps the root file systems for later
-# runs, and MARTLET_TRIALS some of the trials below, such as "martlet_cluster etcd_cluster".
+# runs, and MARTLET_TRIALS some of the trials below, such as "martlet_cluster etcd_cluster". The trial total_loss
+# needs KUBE_BIN, a folder with kube-apiserver, kubectl and minio.
 # Belongs here: what a user does and sees. Never here: how the server behaves (Tests/Conformance).
 set -euo pipefail
 PACKAGES=$(cd "${MARTLET_PACKAGES:-$(dirname "$0")/../.build/packages}" && pwd)
-TRIALS=${MARTLET_TRIALS:-martlet etcd places martlet_cluster etcd_cluster managed}
+TRIALS=${MARTLET_TRIALS:-martlet etcd places martlet_cluster etcd_cluster managed ${KUBE_BIN:+total_loss}}
 MIRROR=${MARTLET_MIRROR:-http://deb.debian.org/debian}
 UBUNTU=${MARTLET_UBUNTU_MIRROR:-http://archive.ubuntu.com/ubuntu}
 [ $# -gt 0 ] || set -- bookworm trixie
@@ -17,7 +18,7 @@ apt-get -qq -o DPkg::Lock::Timeout=300 install -y --no-install-recommends deboot
   iproute2 >/dev/null
 WORK=$(mktemp -d /var/tmp/martlet-try.XXXXXX)
 ROOTS=${MARTLET_ROOTS:-$WORK}
-trap '[ $? = 0 ] || cat "$WORK/log" >&2; halt_hosts; halt; rm -rf "$WORK"' EXIT
+trap '[ $? = 0 ] || cat "$WORK/log" >&2; halt_outsiders; halt_hosts; halt; rm -rf "$WORK"' EXIT
 CLEAN=(env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C.UTF-8 DEBIAN_FRONTEND=noninteractive ETCDCTL_API=3)
 process= began=0
 
@@ -195,6 +196,7 @@ try_places() { # etcd's data where its owner put it
 
 . "$(dirname "$0")/try-cluster.sh"
 . "$(dirname "$0")/try-managed.sh"
+. "$(dirname "$0")/try-total-loss.sh"
 
 for suite; do
   [ -d "$ROOTS/$suite" ] || make_root >"$WORK/log" 2>&1

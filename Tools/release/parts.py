@@ -74,7 +74,7 @@ PARTS = [
     shared("browser"),
     shared("v2"),
     shared("testbed-seeds", "FLAGS='--seeds 5'"),
-    shared("try-packages", "SUITES=bookworm", SERVER, root),
+    shared("try-packages", f"SUITES=bookworm {KUBE}", WITH_KUBE, root),
     shared("later-etcd", "", SERVER, binary("ETCD_3_6")),
     shared("upgrade", f"OLD={FOLDER / PREVIOUS}/martlet", (*SERVER, "previous-release")),
     Part("upgrade-first", f"make upgrade OLD={FOLDER / FIRST}/martlet", (*SERVER, "first-release")),
