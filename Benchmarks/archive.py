@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""archive.py: what continuous backup costs, and how fast restore and undo are.
+"""archive.py: what continuous backup and its encryption cost, and how fast restore and undo are.
 
-Belongs here: these three measurements. Never here: the load (shapes/shapes.go), the clusters (cluster.sh).
+Belongs here: these measurements. Never here: the load (shapes/shapes.go), the clusters (cluster.sh).
 
     Benchmarks/archive.py MARTLET [--bucket s3://BUCKET/PREFIX]
 
@@ -16,6 +16,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import statistics
 import subprocess
 import tempfile
@@ -82,6 +83,35 @@ def cost(martlet: str, top: Path, bucket: str, repeats: int) -> None:
             print(f"{size} bytes at {rate}/s, {name}: {without:.1f} without, {archived:.1f} with; ratios {ratios}")
 
 
+def encryption(martlet: str, top: Path, repeats: int) -> None:
+    """Compares two single members, so that all CPU time is the leader's, and then restores their archives."""
+    key = top / "backup.key"
+    key.write_text(run(martlet, "backup", "keygen"))
+    writing, reading = ((), (f"--martlet-backup-key-file={key}",)), ((), (f"--recovery-key-file={key}",))
+    for size, rate in LOADS:
+        ratios: dict[str, list[float]] = {"CPU": [], "restore": []}
+        for repeat in range(repeats):
+            first, second = order = (0, 1) if repeat % 2 else (1, 0)
+            places = [top / f"encryption-{side}" for side in (0, 1)]
+            with (cluster(martlet, top / "a", 1, 24790, *archiving(places[first]), *writing[first]) as one,
+                  cluster(martlet, top / "b", 1, 24810, *archiving(places[second]), *writing[second]) as other):
+                arguments = ("-keys", 10_000, "-size", size, "-kind", "random", "-rate", rate, "-ops", rate * SECONDS)
+                loads = [shapes(side, *arguments, "load", "update") for side in (one, other)]
+                cpu = {side: result(load)["cpu_us"] for side, load in zip(order, loads, strict=True)}
+            seconds = {}
+            for side in order:
+                began = time.monotonic()
+                run(martlet, "snapshot", "restore", f"--from={places[side]}", f"--data-dir={places[side]}/restored",
+                    *reading[side])
+                seconds[side] = time.monotonic() - began
+                shutil.rmtree(places[side])
+            ratios["CPU"].append(round(cpu[1] / cpu[0], 3))
+            ratios["restore"].append(round(seconds[1] / seconds[0], 3))
+        for name, found in ratios.items():
+            print(f"{size} bytes at {rate}/s, {name} with encryption: median ratio {statistics.median(found):.3f} "
+                  f"of {sorted(found)}")
+
+
 def replay(martlet: str, top: Path) -> None:
     for size, kind, operations in ((256, "object", 200_000), (4700, "random", 40_000)):
         folder = top / f"replay-{size}"
@@ -117,7 +147,7 @@ def undo(martlet: str, top: Path, keys: int) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description="Measures continuous backup, restore and undo.")
     parser.add_argument("martlet")
-    parser.add_argument("--parts", default="cost,replay,undo")
+    parser.add_argument("--parts", default="cost,encryption,replay,undo")
     parser.add_argument("--bucket", default="", help="measure the cost with this bucket instead of a directory")
     parser.add_argument("--repeats", type=int, default=4)
     parser.add_argument("--keys", type=int, default=1_000_000)
@@ -126,6 +156,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as top:
         if "cost" in parts:
             cost(martlet, Path(top), given.bucket, given.repeats)
+        if "encryption" in parts:
+            encryption(martlet, Path(top), given.repeats)
         if "replay" in parts:
             replay(martlet, Path(top))
         if "undo" in parts:
