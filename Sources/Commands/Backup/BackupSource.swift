@@ -132,10 +132,13 @@ struct BackupSource {
         let listedAt = MonotonicClock.nanoseconds
 
         /// The ends of the chains, and the scheduled backups.
-        fileprivate var ends: Set<String> {
+        fileprivate func ends(besides timeline: UInt64) -> Set<String> {
             let chains = (encrypted?.chains ?? []) + (plain?.chains ?? [])
             return Set(
-                chains.map { "\($0.name.text) \($0.end?.index ?? 0)" } + scheduled.map(\.name))
+                chains.filter { $0.name.timeline != timeline }.map {
+                    "\($0.name.text) \($0.end?.index ?? 0)"
+                }
+                    + scheduled.filter { $0.timeline != timeline }.map(\.name))
         }
 
         /// Whether the plain archive has changes after the end of the encrypted one.
@@ -216,7 +219,9 @@ struct BackupSource {
     }
 
     /// Throws if a place changes after a listing, within the time in which a writer would show itself.
-    func checkNobodyWrites(after listing: Contents, to place: String, by config: BackupConfig)
+    func checkNobodyWrites(
+        after listing: Contents, to place: String, by config: BackupConfig, besides own: UInt64 = 0
+    )
         throws(CommandError)
     {
         let rpo = min(config.values[.rpo]?.number ?? 10_000, 60_000)
@@ -225,7 +230,8 @@ struct BackupSource {
             Console.warn("martlet: waiting: the old cluster may still write to its archive")
             _ = StopSignal().pause(until: deadline)
         }
-        guard try contents(of: place).ends.isSubset(of: listing.ends) else {
+        guard try contents(of: place).ends(besides: own).isSubset(of: listing.ends(besides: own))
+        else {
             throw .refused(
                 "the old cluster is not lost: it has just written to \(place). A copy must not replace it, so stop "
                     + "it permanently first")

@@ -4,6 +4,7 @@
 internal import Backup
 internal import Diagnostics
 internal import Etcd
+internal import Formatting
 internal import Offline
 
 enum EncryptionCommands {
@@ -86,7 +87,8 @@ enum EncryptionCommands {
         }
         if record.backup.hasKey {
             Console.warn(
-                "This key also opens the retained backups, whereas the former one opens no new ones."
+                "This key also opens the older backups in the leader's bucket and backup directory. Keep the former "
+                    + "key for backups in other places; it opens no new ones."
             )
         } else if hadBucket {
             Console.warn(
@@ -96,25 +98,34 @@ enum EncryptionCommands {
 
     private static func resume(_ flags: CommandFlags) throws(CommandError) {
         let client = try ConfigClient(flags)
-        let inherited = try client.read().record.inherited
+        let record = try client.read().record
+        let inherited = record.inherited
         guard !inherited.values.isEmpty else {
             throw .refused(
                 "the cluster has no inactive backup settings: see \"martlet config list\"")
         }
-        let place = inherited.values[.bucket].map { ", and write to \($0.text)" } ?? ""
-        try ConfigClient.confirm(
-            [
-                "This cluster will replace the one that it was restored from\(place). That one must be gone."
-            ], flags)
-        if let place = inherited.values[.bucket]?.text {
-            let source = try BackupSource(flags, allowsPlain: true)
+        let place = inherited.values[.bucket]?.text
+        let source = try BackupSource(flags, allowsPlain: true)
+        var listing: BackupSource.Contents?
+        do throws(CommandError) {
+            if let place { listing = try source.contents(of: place) }
+        } catch {
             // Only the members need to have access to the bucket.
-            switch Result(catching: { try source.contents(of: place) }) {
-            case .success(let contents):
-                try source.checkNobodyWrites(after: contents, to: place, by: inherited)
-            case .failure(let error):
-                Console.warn("martlet: cannot check whether that cluster still writes: \(error)")
-            }
+            Console.warn("martlet: cannot check whether the original still writes: \(error)")
+        }
+        // Scheduled backups are too rare to wait for the next one.
+        let last = listing?.scheduled.filter { $0.timeline != record.timeline }.map(\.second).max()
+        let lines = [
+            "This cluster will replace the one that it was restored from, which must be gone.",
+            place.map { "It will write to \($0)." },
+            last.map {
+                "The original's last scheduled backup there is of \(Units.time(seconds: $0))."
+            },
+        ]
+        try ConfigClient.confirm(lines.compactMap { $0 }, flags)
+        if let place, let listing {
+            try source.checkNobodyWrites(
+                after: listing, to: place, by: inherited, besides: record.timeline)
         }
         try resume(by: client)
     }

@@ -92,9 +92,11 @@ enum ClusterRestoreCommand {
         let client = ConfigClient(start.endpoints)
         // The other hosts can join even if the bucket cannot be written.
         let resumption = Result { () throws(CommandError) in
-            if try !client.read().record.inherited.values.isEmpty {
-                try EncryptionCommands.resume(by: client)
+            let values = try client.read().record.inherited.values
+            guard values[.bucket] == nil || flags.text("from").hasPrefix("s3://") else {
+                throw .refused("its bucket has not been checked for newer backups or for a writer")
             }
+            if !values.isEmpty { try EncryptionCommands.resume(by: client) }
         }
         try TokenCommands.invite(
             Int64(max(1, 3 - survey.members.count)), seconds: TokenCommands.defaultSeconds,
@@ -118,6 +120,7 @@ enum ClusterRestoreCommand {
         try JoinCommand.checkNoData(on: host, node, configuration, mayBeUnfinished: true)
         let plan = try host.plan(flags, name: configuration.name, detected: HostAddresses.reachable)
         try host.checkPorts(of: plan, besides: configuration)
+        let hosts = plan.hosts + (try InitCommand.hosts(flags))
         let lost = try LostCluster(flags, source)
         guard !lost.record.ca.isEmpty else {
             throw .refused(
@@ -162,8 +165,7 @@ enum ClusterRestoreCommand {
             } else {
                 _ = try CreateCommand.createCA(for: plan, in: host.folder)
             }
-            try host.folder.renew(
-                name: plan.name, hosts: plan.hosts + (try InitCommand.hosts(flags)))
+            try host.folder.renew(name: plan.name, hosts: hosts)
             try host.write(settings: settings)
         }
         Console.printLine(

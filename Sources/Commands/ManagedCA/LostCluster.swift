@@ -59,9 +59,13 @@ struct LostCluster {
             && (contents.encrypted != nil
                 || contents.plain?.chains.first?.latestSecond ?? 0 > newestSecond)
         guard named != nil || !hasNewerFile && !hasNewerArchive else {
+            let older =
+                contents.encrypted == nil && newestSecond == 0
+                ? ""
+                : ". For an older, encrypted state, name its file or the folder \"encrypted\" in --from"
             throw .refused(
                 "the newest backups in \(place) are not encrypted, and so lack the CA: see \"Restore a cluster\" in "
-                    + "Backup.md. For an older, encrypted state, name its file or the folder \"encrypted\" in --from"
+                    + "Backup.md\(older)"
             )
         }
         if named == nil, contents.encrypted != nil {

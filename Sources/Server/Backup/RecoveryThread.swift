@@ -18,7 +18,7 @@ final class RecoveryThread: @unchecked Sendable {
         var failure = ""
         /// The timeline of a cluster that has replaced this one, or 0.
         var successor: UInt64 = 0
-        /// Whether this member has yet to write the record with its present key.
+        /// False once this member, as the writer, has stored the record with its present key.
         var isPending = false
     }
 
@@ -90,7 +90,7 @@ final class RecoveryThread: @unchecked Sendable {
                 // A member of the old cluster that comes back alone must find the successor too.
                 let writes = isDesignatedWriter()
                 guard writes || status.raft.leader == nil else {
-                    found.withLock { $0 = State() }
+                    found.withLock { $0 = State(isPending: true) }
                     last.record = nil
                     continue
                 }
@@ -118,9 +118,11 @@ final class RecoveryThread: @unchecked Sendable {
         var (successor, failure): (UInt64, ArchiveError?) = (0, nil)
         for place in places {
             do throws(ArchiveError) {
-                successor = try place.successor(of: record.timeline) ?? successor
-                guard writes else { continue }
                 let stored = try place.recoveryRecords()
+                // A successor with a retired key cannot read this cluster's record, and so leaves no notice.
+                let heir = stored.first { $0.config.replaces.contains(record.timeline.idText) }
+                successor = try place.successor(of: record.timeline) ?? heir?.timeline ?? successor
+                guard writes else { continue }
                 try place.write(record, unlessAmong: stored)
                 try place.announce(record, among: stored)
             } catch {
@@ -141,7 +143,7 @@ final class RecoveryThread: @unchecked Sendable {
         let text =
             failure == nil ? "" : "it cannot write the recovery record, for the reason in its log"
         found.withLock {
-            ($0.failure, $0.isPending) = (text, failure != nil)
+            ($0.failure, $0.isPending) = (text, !writes || failure != nil)
             if successor != 0 || failure == nil { $0.successor = successor }
         }
         return failure == nil
