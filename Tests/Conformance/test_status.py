@@ -290,7 +290,7 @@ def test_a_busy_client_and_the_history_that_it_leaves(tmp_path):
         subprocess.run(["h2load", "-n", "100100", "-c", "2", "-m", "100", "-d", body, f"{server.url}/v3/kv/put"],
                        check=True, capture_output=True, timeout=300)
         finding("busy-client", flag, "--timeout=20s", saying="It connects from 127.0.0.1.")
-        finding("no-compaction", flag, saying="--auto-compaction-retention")
+        finding("no-compaction", flag, saying="config set auto-compaction-retention")
         client.compact(client.revision(), physical=True)
         assert "no-compaction" not in [each["id"] for each in status(flag)["findings"]]
 

@@ -125,6 +125,8 @@ package struct LayoutMove {
             for name in DataLayout.linkNames where try layout.isOwnLink(name) {
                 try disk.remove("\(root)/\(name)")
             }
+            // No release with layout 1 has this file, so an upgrade would not move it back.
+            try disk.remove("\(folder)/\(FileName.events)")
             for name in try storeNames() {
                 if try isLinkToRoot(name) {
                     try disk.remove("\(folder)/\(name)")
@@ -143,7 +145,9 @@ package struct LayoutMove {
 
     /// The files that a downgrade moves to DATA.
     private func storeNames() throws(DiskError) -> [String] {
-        try disk.list(folder).filter { $0 != FileName.lock && !$0.hasPrefix(FileName.identity) }
+        try disk.list(folder).filter {
+            ![FileName.lock, FileName.events].contains($0) && !$0.hasPrefix(FileName.identity)
+        }
     }
 
     /// Whether a name in the store only points to the file that an upgrade left in DATA.
