@@ -158,7 +158,8 @@ def test_a_failed_restore_can_be_followed_by_another_and_a_download_keeps_the_bu
         newest.write_bytes(newest.read_bytes()[:-1])
         words, variables = ["cluster", "restore", *new.own, "--replace", "--yes"], {"MARTLET_RECOVERY_KEY": key}
         new.refused(*words, f"--from={download}/backups/prod", variables=variables, saying="truncated")
-        new.refused(*words, f"--from={previous}", "--san=bad!name", variables=variables, saying="is not valid", status=2)
+        new.refused(*words, f"--from={previous}", "--san=bad!name", variables=variables, status=2,
+                    saying="is not valid")
         new.run(*words, f"--from={previous}", variables=variables)
         new.start()
         assert value(new) == SECRET
