@@ -193,9 +193,13 @@ def test_a_copy_keeps_the_settings_but_leaves_the_backups_inactive(tmp_path, mon
                 wait_until(lambda: "have not been resumed" not in json.dumps(status(*at)), "the finding ends")
 
 
-def test_a_restored_cluster_warns_until_its_archive_is_turned_off(tmp_path):
+@pytest.mark.parametrize("is_first_state", [False, True])
+def test_a_restored_cluster_warns_until_its_archive_is_turned_off(tmp_path, is_first_state):
     with archiving(tmp_path) as server:
         martlet("backup", "check", f"--endpoints={server.url}")
+    if is_first_state:
+        for file in tmp_path.glob("archive/*/log/*"):
+            file.unlink()
     with restored(tmp_path) as client:
         at = f"--endpoints={client.endpoint}"
         finding("archive", at, saying="The original had a continuous backup")

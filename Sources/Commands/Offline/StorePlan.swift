@@ -65,6 +65,13 @@ extension StorePlan {
         skip(past: highest, from: target.revision, mayRaiseBump: mayRaiseBump)
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: directory)
         _ = try rebuild.run(to: target)
+        // An archive's first states precede the cluster's record of it.
+        amend = { [amend] (connection) throws(StorageError) in
+            try amend(connection)
+            guard try !ArchiveRecord(storedOn: connection).expectsArchive else { return }
+            let record = ArchiveRecord.with { $0.lacksInheritedArchive = true }
+            try MetaTable(connection: connection).set(.archive, to: record.encoded())
+        }
         try finish(
             try adopt(try rebuild.image()),
             madeFrom: [rebuild.databaseHash, UInt64(target.revision)],
