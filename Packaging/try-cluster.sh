@@ -114,7 +114,9 @@ END
   on_it systemctl daemon-reload
   gate 0 yes:
   on_it systemctl restart "$unit"
-  healthy
+  # A rolling change of a flag is reported until it is complete, and does not stop the next restart.
+  awaits 1 'max-txn-ops of n1: 256' "${STATUS[@]}"
+  gate 0 yes: n2
 
   on_it systemctl --quiet stop dbus.socket dbus.service
   gate 5 'systemd cannot be asked'
