@@ -21,6 +21,7 @@ S3 = f"http://{socket.gethostbyname('node')}:9000"
 USER, PASSWORD = "martlet", "only-for-tests"
 ARCHIVE = "s3://backups/martlet"
 BACKUP = f"backup.s3={ARCHIVE},backup.secret=s3"
+ENCRYPTION = "backup.keySecret=backup-key"
 
 
 def refused(action: Callable[[], object], reason: str) -> None:
@@ -41,6 +42,11 @@ def create_bucket(release: Release, name: str) -> None:
                     f"--from-literal=AWS_ACCESS_KEY_ID={USER}", f"--from-literal=AWS_SECRET_ACCESS_KEY={PASSWORD}")
 
 
+def stored_objects(folder: str) -> set[Path]:
+    """MinIO keeps one such file for each object in the archive's bucket."""
+    return set(Path("/var/lib/minio", ARCHIVE.removeprefix("s3://"), folder).rglob("xl.meta"))
+
+
 def quiet_second() -> str:
     """Returns a time that is clearly later than all changes so far, and earlier than the next."""
     time.sleep(2)
@@ -56,8 +62,8 @@ class Chart(ReleaseGroup):
         return (
             self.install, self.upgrade_and_roll_back, self.scale_up_and_down, self.lose_a_pod, self.lose_a_volume,
             self.back_up_to_s3, self.restore_to_a_time, self.lose_the_restored_volume,
-            self.upgrade_and_roll_back_after_the_restore, self.undo_from_a_pod, self.restore_under_another_name,
-            self.lose_all_volumes,
+            self.upgrade_and_roll_back_after_the_restore, self.encrypt_the_backups, self.undo_from_a_pod,
+            self.restore_under_another_name, self.lose_all_volumes,
         )
 
     def install(self) -> None:
@@ -130,6 +136,17 @@ class Chart(ReleaseGroup):
         self.release.helm("rollback", "martlet", "1")
         self.check_image(NEW)
 
+    def encrypt_the_backups(self) -> None:
+        release = self.release
+        release.kubectl("create", "secret", "generic", "backup-key", "--from-file=backup.key=/dev/stdin",
+                        stdin=release.exec("martlet", "backup", "keygen"))
+        release.upgrade(ENCRYPTION)
+        self.writer.check(3)
+        plain, encrypted = stored_objects("archive"), stored_objects("encrypted")
+        wait(lambda: len(stored_objects("encrypted") - encrypted) >= 2, "the encrypted archive grows")
+        assert plain and stored_objects("archive") <= plain, "a member still writes to the plain archive"
+        self.back_up_to_s3()
+
     def undo_from_a_pod(self) -> None:
         client, keys = self.writer.client, {f"/app/{number}": f"value {number}" for number in range(20)}
         for key, value in keys.items():
@@ -144,11 +161,11 @@ class Chart(ReleaseGroup):
         self.writer.check(3)
 
     def restore_under_another_name(self) -> None:
-        """This is the second restore from the archive, and the old volumes stay."""
+        """This restore reads the encrypted archive, and the old volumes stay."""
         release = self.release
         restore = self._uninstall_after_a_point()
         release.name = "restored"
-        release.install(NEW, *restore)
+        release.install(NEW, *restore, ENCRYPTION)
         self.writer.connect()
         self.writer.check(3)
         release.exec("martlet", "backup", "check")
