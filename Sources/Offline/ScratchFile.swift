@@ -90,6 +90,12 @@ package final class ScratchFile {
         }
     }
 
+    package func write(_ bytes: [UInt8], at offset: UInt64) throws(CommandError) {
+        try bytes.withUnsafeBytes { buffer in
+            Result { () throws(CommandError) in try write(buffer, at: offset) }
+        }.get()
+    }
+
     /// The free space of the file's volume; nil if it is unknown.
     var freeBytes: UInt64? {
         var volume = statvfs()

@@ -101,9 +101,7 @@ extension SnapshotFile {
         let target = try ScratchFile(for: file.path, beside: sibling, keepsName: true)
         var size: UInt64 = 0
         try AgeStream.decrypt(file, as: name, with: keys) { (plain) throws(CommandError) in
-            try plain.withUnsafeBytes { bytes in
-                Result { () throws(CommandError) in try target.write(bytes, at: size) }
-            }.get()
+            try target.write(plain, at: size)
             size += UInt64(plain.count)
         }
         try self.init(try target.intoInputFile())

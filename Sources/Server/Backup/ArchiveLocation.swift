@@ -109,9 +109,7 @@ package struct ArchiveLocation {
         guard let bucket else { return try InputFile(backup.path) }
         let target = try ScratchFile(for: backup.path, beside: sibling)
         try bucket.download(backup.name) { (part, offset) throws(CommandError) in
-            try part.withUnsafeBytes { bytes in
-                Result { () throws(CommandError) in try target.write(bytes, at: offset) }
-            }.get()
+            try target.write(part, at: offset)
         }
         return try target.intoInputFile()
     }
@@ -153,6 +151,16 @@ extension BackupSettings {
             return opened
         } catch {
             throw .configuration(error)
+        }
+    }
+
+    /// Checks that the key file, if there is one, can be read and has a recovery key.
+    func checkKeyFile() throws(ConfigurationError) {
+        guard !keyFile.isEmpty else { return }
+        do {
+            _ = try RecoveryKey.all(inFile: keyFile)
+        } catch {
+            throw .conflict(text: "--martlet-backup-key-file: \(error)")
         }
     }
 

@@ -65,11 +65,7 @@ final class Backups: @unchecked Sendable {
         if reader.current?.record.backup.credentials.isEmpty != false {
             _ = try configuration.backup.openBucket(partBytes: 0)
         }
-        if case let file = configuration.backup.keyFile, !file.isEmpty,
-            case .failure(let error) = Result(catching: { try RecoveryKey.all(inFile: file) })
-        {
-            throw .configuration(.conflict(text: "--martlet-backup-key-file: \(error)"))
-        }
+        do { try configuration.backup.checkKeyFile() } catch { throw .configuration(error) }
     }
 
     var scheduler: BackupScheduler? { running.withLock { $0?.scheduler } }

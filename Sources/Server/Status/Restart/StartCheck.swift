@@ -107,13 +107,7 @@ package struct StartCheck {
     /// Loads the join token and the settings of the bucket.
     package func loadSecrets(environment: [String: String]?) throws(ConfigurationError) {
         _ = try settings.joinGate()
-        if !settings.backup.keyFile.isEmpty,
-            case .failure(let error) = Result(catching: {
-                try RecoveryKey.all(inFile: settings.backup.keyFile)
-            })
-        {
-            throw .conflict(text: "--martlet-backup-key-file: \(error)")
-        }
+        try settings.backup.checkKeyFile()
         if settings.backup.bucket != nil, let environment {
             _ = try BucketAccess(environment, read: ArchiveLocation.readText)
         }
