@@ -10,7 +10,7 @@ package final class SettingsStatus: Sendable {
     private let atomicQuota = Atomic<Int64>(-1)
     private let atomicRequiresKey = Atomic<Bool>(false)
     private let lockedCompaction = Mutex<AutoCompaction?>(nil)
-    private let lockedLocation = Mutex<String?>(nil)
+    private let lockedLocation = Mutex("")
 
     package func follow(_ record: ConfigRecord, archiveLocation: String) {
         atomicQuota.store(record.values[.quota]?.number ?? -1, ordering: .relaxed)
@@ -28,8 +28,8 @@ package final class SettingsStatus: Sendable {
     /// Nil if the flags decide.
     package var autoCompaction: AutoCompaction? { lockedCompaction.withLock { $0 } }
 
-    /// Empty without continuous backup, and nil before the record has been read.
-    package var archiveLocation: String? { lockedLocation.withLock { $0 } }
+    /// Empty without continuous backup.
+    package var archiveLocation: String { lockedLocation.withLock { $0 } }
 
     /// Whether no member may write plain backups.
     var requiresKey: Bool { atomicRequiresKey.load(ordering: .relaxed) }

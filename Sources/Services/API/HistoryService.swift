@@ -43,8 +43,7 @@ final class HistoryService {
                 try auth.authorize(call, reading: view) { (access) throws(EtcdError) in
                     try access.check(range)
                 }
-                let localLocation =
-                    context.status.settings.archiveLocation ?? context.limits.archiveLocation
+                let localLocation = context.status.settings.archiveLocation
                 if !localLocation.isEmpty { response.archive = localLocation }
                 if !mayLearnArchiveLocation(call) { response.archive = "" }
                 response.clock = context.environment.wallClockNanoseconds / 1_000_000_000

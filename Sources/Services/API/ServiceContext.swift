@@ -110,8 +110,6 @@ package struct RouterLimits: Sendable {
     var snapshotBytes = 0
     /// `--martlet-snapshot-format`.
     package var snapshotFormat: SnapshotFormat
-    /// The directory or bucket of the continuous backup; empty for none.
-    package var archiveLocation = ""
     /// Whether members join and leave by themselves; a desired cluster size has no effect otherwise.
     package var hasAutomaticMembership = false
     /// Reported by Status and /version.
