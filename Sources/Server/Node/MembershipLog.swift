@@ -16,6 +16,8 @@ final class MembershipLog: Sendable {
     struct Change: Equatable {
         let member: MemberID
         let message: String
+        /// False for a change of URLs, which every first start makes.
+        var isEvent = true
     }
 
     private let names: MemberNames
@@ -50,9 +52,7 @@ final class MembershipLog: Sendable {
         }
         for change in MembershipLog.changes(from: previous, to: rows) {
             // Other members may apply the change much later.
-            if isLeader, !change.message.hasPrefix("set the") {
-                events?.add(.membership, of: "", change.message)
-            }
+            if isLeader, change.isEvent { events?.add(.membership, of: "", change.message) }
             logger.info(
                 "\(change.message)",
                 metadata: ["member": "\(change.member.idText)", "members": "\(ids)"])
@@ -82,31 +82,29 @@ final class MembershipLog: Sendable {
         for row in old where !remaining.contains(row.id) {
             result.append(Change(member: row.member, message: "removed \(label(of: row))"))
         }
-        for row in new {
-            let before = old.first(where: { $0.id == row.id })
-            for message in messages(for: row, before: before) {
-                result.append(Change(member: row.member, message: message))
-            }
-        }
+        for row in new { result += changes(of: row, before: old.first { $0.id == row.id }) }
         return result
     }
 
-    private static func messages(for row: MemberRow, before: MemberRow?) -> [String] {
+    private static func changes(of row: MemberRow, before: MemberRow?) -> [Change] {
         let name = label(of: row)
-        guard let before else {
-            let role = row.isLearner ? "learner" : "voter"
-            return ["added \(name) as a \(role)"]
+        var result: [Change] = []
+        func add(_ message: String, isEvent: Bool = true) {
+            result.append(Change(member: row.member, message: message, isEvent: isEvent))
         }
-        var result: [String] = []
-        if before.name != row.name { result.append("\(label(of: before)) is now named \(name)") }
+        guard let before else {
+            add("added \(name) as a \(row.isLearner ? "learner" : "voter")")
+            return result
+        }
+        if before.name != row.name { add("\(label(of: before)) is now named \(name)") }
         if before.peerURLs != row.peerURLs {
-            result.append("set the peer URLs of \(name) to \(list(row.peerURLs))")
+            add("set the peer URLs of \(name) to \(list(row.peerURLs))", isEvent: false)
         }
         if before.clientURLs != row.clientURLs {
-            result.append("set the client URLs of \(name) to \(list(row.clientURLs))")
+            add("set the client URLs of \(name) to \(list(row.clientURLs))", isEvent: false)
         }
-        if before.isLearner, !row.isLearner { result.append("promoted \(name) to voter") }
-        if !before.isLearner, row.isLearner { result.append("demoted \(name) to learner") }
+        if before.isLearner, !row.isLearner { add("promoted \(name) to voter") }
+        if !before.isLearner, row.isLearner { add("demoted \(name) to learner") }
         return result
     }
 
