@@ -127,3 +127,9 @@ def running_hosts(folder: Path, domain: str = "test") -> Iterator[Hosts]:
             for host in hosts.all:
                 print(host.name, *(host.folder / "log").read_text().splitlines()[-12:], sep="\n")
             raise
+        finally:
+            # A test's failure does not reach a fixture, and these lines explain a closed connection.
+            for host in hosts.all:
+                for line in (host.folder / "log").read_text().splitlines():
+                    if "turning clients away" in line:
+                        print(host.name, line)
