@@ -32,9 +32,21 @@ def has_restart_checks(release: Path) -> bool:
     return "--can-stop" in result.stdout
 
 
+def moves_votes(release: Path) -> bool:
+    result = subprocess.run([release, "--help"], capture_output=True, text=True, check=False)
+    return "--martlet-voter-replacement-timeout" in result.stdout + result.stderr
+
+
 def quota_help(release: Path) -> str:
     """The help of `martlet quota set`, which names the kinds of limits that the release has."""
     return subprocess.run([release, "quota", "set", "--help"], capture_output=True, text=True, check=False).stdout
+
+
+def skip_if_has_cluster_settings(release: Path) -> None:
+    """Encrypted backups were released together with `martlet config`."""
+    result = subprocess.run([release, "config", "--help"], capture_output=True, text=True, check=False)
+    if result.returncode == 0 and "martlet config set" in result.stdout:
+        pytest.skip("the older release has cluster settings and encryption")
 
 
 def skip_if_reads_version_2(release: Path) -> None:

@@ -11,7 +11,9 @@ from .host import Requirement, amd64, binary, cgroup_v1, commit, device, program
 from .runner import Lane, Part
 
 # The last release, and the first one, from which the storage format and the directory layout have to migrate.
-PREVIOUS, FIRST = "8acff4b2", "4fc642a"
+PREVIOUS, FIRST = "d64bb46b", "4fc642a"
+# The last release without cluster settings, encryption and the newer quota rules, which some upgrade tests need.
+UNMANAGED = "8acff4b2"
 FOLDER = Path(".build-release")
 CONDA = FOLDER / "conda"
 KUBE = f"KUBE_BIN=$PWD/{CONDA}/bin"
@@ -47,6 +49,7 @@ PARTS = [
 
     background("unit-build"),
     older("previous-release", PREVIOUS, "image"),
+    older("unmanaged-release", UNMANAGED, "build"),
     older("first-release", FIRST, "build"),
     background("sim-build"),
     background("races-build"),
@@ -77,6 +80,7 @@ PARTS = [
     shared("try-packages", f"SUITES=bookworm {KUBE}", WITH_KUBE, root),
     shared("later-etcd", "", SERVER, binary("ETCD_3_6")),
     shared("upgrade", f"OLD={FOLDER / PREVIOUS}/martlet", (*SERVER, "previous-release")),
+    Part("upgrade-unmanaged", f"make upgrade OLD={FOLDER / UNMANAGED}/martlet", (*SERVER, "unmanaged-release")),
     Part("upgrade-first", f"make upgrade OLD={FOLDER / FIRST}/martlet", (*SERVER, "first-release")),
     shared("kubernetes", f"OLD_IMAGE={FOLDER / PREVIOUS}/image.tar", (*SERVER, "previous-release"),
            root, amd64, cgroup_v1, program("micromamba")),
