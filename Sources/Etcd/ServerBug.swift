@@ -193,6 +193,8 @@
         case sickMemberKeepsClients
         /// An isolated member turns its clients away.
         case closedWithoutEvidence
+        /// A member turns its clients away as soon as it is not ready, although their requests may still succeed.
+        case closesEarly
         /// A member that has recovered still turns its clients away.
         case neverReopens
         /// A leader stays although another voter reaches more members.
@@ -201,6 +203,10 @@
         case spareIgnored
         /// An unfit voter is demoted before its spare is promoted.
         case demotionFirst
+        /// A spare is promoted before the failed voter is demoted, so that the quorum needs it.
+        case promotionFirst
+        /// A learner gets a vote without having shown that it can persist entries.
+        case newcomerUnproven
         /// Votes are assigned without regard to failure domains.
         case domainsIgnored
         /// A new leader does not count the changes that followed the stored usage of the quota rules.

@@ -58,6 +58,8 @@ package struct NewCluster: Equatable {
         try meta.remove(.declaredVersion)
         try meta.remove(.declaredPodsStart)
         try meta.remove(.spareSupporters)
+        try meta.remove(.jointSupporters)
+        try meta.remove(.outgoingVoters)
     }
 
     /// The same members with a cluster ID that also depends on the restored content.

@@ -18,6 +18,8 @@ package struct HealthBeacon: WireMessage, Hashable {
     var reached: [MemberID] = []
     var voting = VotingPolicy.fixed
     var failureDomain = ""
+    /// Whether the sender, as the leader, would finish a joint change of the voters.
+    var swapsJointly = false
 
     package static var empty: Self { Self() }
 
@@ -32,6 +34,7 @@ package struct HealthBeacon: WireMessage, Hashable {
             case 6: reached.append(MemberID(try reader.uint64(field)))
             case 7: voting = VotingPolicy(rawValue: try reader.uint64(field)) ?? .fixed
             case 8: failureDomain = try reader.string(field)
+            case 9: swapsJointly = try reader.bool(field)
             default: try reader.skip(field)
             }
             guard max(heard.count, reached.count) <= Membership.membersMax else {
@@ -49,5 +52,6 @@ package struct HealthBeacon: WireMessage, Hashable {
         for member in reached { writer.uint64(6, member.rawValue) }
         writer.uint64(7, voting.rawValue)
         writer.string(8, failureDomain)
+        writer.bool(9, swapsJointly)
     }
 }

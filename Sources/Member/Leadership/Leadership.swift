@@ -33,6 +33,8 @@ struct Leadership {
     var tip: Tip?
     /// Membership changes that wait for the previous change to commit.
     private(set) var postponed: [ReplicaRequest] = []
+    /// Whether `VoteManager` has a change, which goes before those.
+    var isVoteChangeDue = false
     /// When a reader of an old state began to block new batches by pinning too much memory; nil if none does.
     private(set) var blockedByReaderSince: Tick?
     var deferredReads = DeferredEntryReads()

@@ -29,15 +29,15 @@ final class MemberTracker: ReplicaPart {
         let rows: [MemberRow]
         let removed: [MemberID]
         let declared: DeclaredMembers
-        let supporters: [MemberID]
+        let votes: VoteRecord
         do throws(StorageError) {
-            (rows, removed, declared, supporters) = try store.read {
+            (rows, removed, declared, votes) = try store.read {
                 (reader, _) throws(StorageError) in
                 (
                     try MemberTable(connection: reader.connection).all(),
                     try RemovedMemberTable(connection: reader.connection).all().map(MemberID.init),
                     try DeclaredMembers(MetaTable(connection: reader.connection)),
-                    try MetaTable(connection: reader.connection).spareSupporters()
+                    try VoteRecord(MetaTable(connection: reader.connection))
                 )
             }
         } catch {
@@ -49,7 +49,7 @@ final class MemberTracker: ReplicaPart {
             settings.initialMembers.count <= 1 && published.gainsFirstPeer(in: rows)
         if endsSingleNode || published.hasMoved(in: rows) { try saver.saveCommit() }
         let isRemoved = published.update(rows, removed: removed, declared: declared)
-        published.supporters = supporters
+        published.voteRecord = votes
         status.members.desiredSize = declared.count
         output.report(.membersChanged(rows, removed: removed))
         if isRemoved { output.report(.removed) }

@@ -28,8 +28,7 @@ struct PublishedMembers {
     private(set) var isKnown = false
     /// The desired cluster size.
     private(set) var declared = DeclaredMembers.anyNumber
-    /// See `VoteChange.record`.
-    var supporters: [MemberID] = []
+    var voteRecord = VoteRecord()
     /// Whether the table has an outdated name or outdated URLs for this member.
     private var isOwnRowStale = false
     /// Whether this member has been the only one since its start, and has not been listed at its own peer URLs yet.

@@ -14,14 +14,14 @@ extension Replica {
         publisher.adoptCommittedRevision()
         publisher.publishStatus()
         status.raft.committed = node.commit
-        status.raft.isLearner = node.membership.learners.contains(node.id)
+        status.raft.note(node.membership, of: node.id)
         try members.reload()
     }
 
     /// Handles a change of Raft's configuration, committed or not.
     func noteMembership(_ membership: Membership) {
         resources.keepOnly(membership.members)
-        status.raft.isLearner = membership.learners.contains(node.id)
+        status.raft.note(membership, of: node.id)
         regression.keepOnly(membership.members)
         if status.raft.leadsAsSoleVoter, membership.voters != [node.id] {
             tip?.executor.leases.unshareAll()
@@ -63,10 +63,21 @@ extension Replica {
         return node.commit >= start
     }
 
+    /// Takes the membership change that may be executed now; a joint change has to end before another begins.
+    func takeMembershipChange() -> ReplicaRequest? {
+        guard mayChangeMembers else { return nil }
+        if leadership?.isVoteChangeDue == true {
+            leadership?.isVoteChangeDue = false
+            return ownRequest(.assignVotes, byteCount: 64)
+        }
+        return node.membership.isJoint ? nil : leadership?.takePostponed()
+    }
+
     /// Proposes a batch that changed the member table, together with the matching Raft configuration.
     func proposeMembers(_ payload: [UInt8], _ rows: [MemberRow]) -> Effects {
-        let next = node.membership.next(toward: Membership(rows))
-        precondition(!next.isJoint, "one request changed more than one voter: \(rows)")
+        let target = Membership(rows)
+        let next = node.membership.next(toward: target)
+        precondition(next.left == target, "the members changed during a joint change: \(rows)")
         return raft.step(.proposeMembership(next, payload: payload))
     }
 
@@ -86,12 +97,18 @@ extension Replica {
         guard mayChangeMembers else { return }
         if let change = nextVoteChange() {
             guard case .step(let step) = change, step.member == node.id else {
-                return queueOwn(.assignVotes, byteCount: 64)
+                leadership?.isVoteChangeDue = true
+                return
             }
             return transferLeadershipToBest(reason: "this member must never vote", cause: .routine)
         }
         if let learner = members.learnerToPromote(where: votes.isEligible) {
-            queueOwn(.memberPromote(.with { $0.id = learner.rawValue }), byteCount: 64)
+            switch votes.checkGrowth(by: learner) {
+            case .passed:
+                queueOwn(.memberPromote(.with { $0.id = learner.rawValue }), byteCount: 64)
+            case .needsEntry: leadership?.isVoteChangeDue = true
+            case .pending: break
+            }
         }
         switch members.nextScaleDownStep(isEligible: votes.isEligible) {
         case .remove(let member):
@@ -119,8 +136,11 @@ extension Replica {
     }
 
     private func queueOwn(_ body: ReplicaRequest.Body, byteCount: Int) {
-        queue(
-            ReplicaRequest(origin: .replica, body: body, byteCount: byteCount, principal: .member))
+        queue(ownRequest(body, byteCount: byteCount))
+    }
+
+    private func ownRequest(_ body: ReplicaRequest.Body, byteCount: Int) -> ReplicaRequest {
+        ReplicaRequest(origin: .replica, body: body, byteCount: byteCount, principal: .member)
     }
 }
 

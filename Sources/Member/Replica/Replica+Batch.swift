@@ -93,9 +93,7 @@ extension Replica {
             countMax = min(countMax, backlog.applyPace(perSecond: rate, now: now))
         }
         while true {
-            if mayChangeMembers, let change = leadership?.takePostponed() {
-                return ([change], change.byteCount)
-            }
+            if let change = takeMembershipChange() { return ([change], change.byteCount) }
             guard let change = backlog.first, change.body.kind.changesMembers else { break }
             _ = backlog.popFirst()
             // Authorize now, or an unauthorized change would still cost a batch and a slot in the postponed queue.
@@ -172,7 +170,9 @@ extension Replica {
         if background.takeFreelistOrderingRequest() {
             try pages.orderFreelist(count: SpaceReclamation.orderedPages, beneath: tip.connection)
         }
-        if status.raft.leadsAsSoleVoter, !pages.hasPendingChanges { return nil }
+        if status.raft.leadsAsSoleVoter, !pages.hasPendingChanges, !executor.batch.needsEntry {
+            return nil
+        }
         return try writer.encode(batchOf: executor, leadingSince: leadership?.since)
     }
 

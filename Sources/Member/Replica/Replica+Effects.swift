@@ -21,6 +21,8 @@ extension Replica {
         if let change = effects.leadership { try handleLeadershipChange(change) }
         if let membership = effects.membership { noteMembership(membership) }
         if let committed = effects.committed { try publish(committed) }
+        // The member list shows the new voters already, so they must soon suffice for a quorum.
+        if effects.mayLeaveJoint { leadership?.isVoteChangeDue = true }
         noteReads(effects)
         for request in effects.needEntries { try load(request) }
         if let offer = effects.snapshotOffered {

@@ -67,6 +67,8 @@ package struct ReplicaSettings: Sendable {
     /// Whether the leader promotes learners as needed and removes surplus members (`--martlet-members`).
     package var hasAutomaticMembership = false
     package var voting = VotingPolicy.fixed
+    /// False only in tests that imitate 0.11.0, whose leaders neither begin nor finish a joint change.
+    var swapsJointly = true
     /// How long a voter may be unfit before a spare takes its vote; 0 keeps the votes where they are.
     package var voterReplacementMilliseconds: UInt64 = 60_000
     /// Empty if the member has none.

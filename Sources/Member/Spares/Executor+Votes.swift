@@ -1,5 +1,5 @@
 // Executor+Votes.swift: stores a `VoteChange`.
-// Belongs here: the writes, and the stored list of supporters. Never here: the decision (VoteManager.swift).
+// Belongs here: the writes. Never here: the decision (VoteManager.swift).
 
 internal import Raft
 internal import Storage
@@ -7,27 +7,32 @@ internal import Storage
 extension Executor {
     /// Makes the change that is due now; one that was decided before the request was queued might be unsafe by now.
     func assignVotes() throws(RequestFailure) -> [UInt8] {
-        guard let change = dueVoteChange() else { return [] }
+        let change = dueVoteChange()
         try storing { () throws(StorageError) in
             switch change {
-            case .step(let step):
-                guard var row = memberRegistry[step.member] else { return }
-                row.role = step.role
-                try memberRegistry.set(row)
-            case .record(let supporters):
-                let text = supporters.map { String($0.rawValue, radix: 16) }.joined(separator: ",")
-                try meta.set(.spareSupporters, to: Array(text.utf8))
+            case .step(let step): try take(step)
+            case .record(let record):
+                try record.store(in: meta)
                 try memberRegistry.reload()
+            case .probe, nil: batch.needsEntry = true
             }
         }
         return []
     }
-}
 
-extension MetaTable {
-    /// The members that allowed votes to move when a leader last heard from them.
-    func spareSupporters() throws(StorageError) -> [MemberID] {
-        String(decoding: try bytes(.spareSupporters) ?? [], as: UTF8.self).split(separator: ",")
-            .compactMap { UInt64($0, radix: 16) }.map { MemberID($0) }
+    private func take(_ step: VotePlan.Step) throws(StorageError) {
+        if let replaced = step.replaced {
+            var record = try VoteRecord(meta)
+            record.outgoingVoters = Membership(members).voters
+            try record.store(in: meta)
+            try setRole(of: replaced, to: .learner)
+        }
+        try setRole(of: step.member, to: step.role)
+    }
+
+    private func setRole(of member: MemberID, to role: MemberRow.Role) throws(StorageError) {
+        guard var row = memberRegistry[member] else { return }
+        row.role = role
+        try memberRegistry.set(row)
     }
 }

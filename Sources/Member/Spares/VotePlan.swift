@@ -1,11 +1,12 @@
-// VotePlan.swift: the next single change that moves a vote from an unfit or badly placed member to a spare.
+// VotePlan.swift: the next change that moves a vote from an unfit or badly placed member to a spare.
 // Belongs here: the rules, as a pure function. Never here: their inputs (VoteManager.swift), growth and removal
 // (DesiredMembership.swift).
 // Source: AutomaticMembership.md, "Spares".
 //
-// With n voters of which f are fit, a cluster survives f - (n / 2 + 1) further failures. Promoting a fit member never
-// lowers that number. Nor does any demotion while n is even, because the quorum shrinks too. A swap is therefore a
-// promotion and then a demotion, and needs no record: an even n tells any leader to demote its least useful voter.
+// The fit voters must remain a quorum without the newcomer, which may fail at any step. A promotion raises the quorum
+// of an odd number of voters, so a failed voter and its spare trade their roles in one joint change. Other moves wait
+// until all voters are fit. They are a promotion and then a demotion, which shrinks the quorum again: an even number
+// tells any leader to demote its least useful voter.
 
 internal import Raft
 internal import Storage
@@ -31,12 +32,16 @@ struct VotePlan {
         var neverVotes = false
         var domain = ""
         var priority: Int32 = 0
+        /// The last entry that it is known to have on disk.
+        var persisted = LogIndex.zero
     }
 
     struct Step: Equatable {
         let member: MemberID
         let role: MemberRow.Role
         let reason: String
+        /// The failed voter that becomes a learner in the same, joint change.
+        var replaced: MemberID?
     }
 
     /// In the order of their names; among equals, the last gives up its vote.
@@ -74,18 +79,24 @@ struct VotePlan {
 
     private func hasFailed(_ member: Member) -> Bool { isEnabled && member.fitness == .failed }
 
+    /// The failed voter that is furthest behind; the quorum may need another that is unfit, but still persists entries.
+    private var failed: Member? {
+        // One of two voters has the only second copy of the newest writes.
+        voters.filter { hasFailed($0) && voters.count > 2 }.min { $0.persisted < $1.persisted }
+    }
+
     /// A voter that should lose its vote; a failed one first, because only its demotion raises the tolerance.
     private var unwanted: Member? {
-        let candidates = voters.filter { $0.id != leader } + voters.filter { $0.id == leader }
-        // One of two voters has the only second copy of the newest writes.
-        return candidates.first { hasFailed($0) && voters.count > 2 }
-            ?? candidates.first(where: \.neverVotes)
+        let barred = voters.filter(\.neverVotes)
+        return failed ?? barred.first { $0.id != leader } ?? barred.first
     }
 
     private var promotion: Step? {
         guard let spare else { return nil }
-        if unwanted != nil {
-            return Step(member: spare.id, role: .voter, reason: "it replaces another voter")
+        if failed != nil || unwanted != nil && areVotersStable {
+            return Step(
+                member: spare.id, role: .voter, reason: "it replaces another voter",
+                replaced: failed?.id)
         }
         guard mayRearrange, voters.contains(where: { crowding($0) > crowding(spare) + 1 }) else {
             return nil
@@ -114,9 +125,9 @@ struct VotePlan {
     }
 
     /// Healthy members trade votes only while no voter is in doubt.
-    private var mayRearrange: Bool {
-        isEnabled && !isGrowing && voters.allSatisfy { $0.fitness == .stable }
-    }
+    private var mayRearrange: Bool { isEnabled && !isGrowing && areVotersStable }
+
+    private var areVotersStable: Bool { voters.allSatisfy { $0.fitness == .stable } }
 
     /// The number of working voters in a member's domain; 0 for all until every stable member names its domain.
     private func crowding(_ member: Member) -> Int {

@@ -28,6 +28,8 @@ struct OpenBatch {
     private(set) var grants: [Int64] = []
     /// What to report once the batch is committed.
     var report: ReplicaEvent?
+    /// Whether even a sole voter must log the batch if it changes nothing.
+    var needsEntry = false
     /// The first revision whose time is recorded, if a standby's batch has revisions of unknown age.
     var firstTimedRevision: Int64?
 

@@ -18,6 +18,7 @@ package final class RaftStatus: Sendable {
     private let atomicLearner = Atomic<Bool>(false)
     private let atomicLearnersServe = Atomic<Bool>(false)
     private let atomicStoreFailed = Atomic<Bool>(false)
+    private let lockedMembership = Mutex(Membership(voters: []))
     private let sharedLeases: SharedLeases
 
     init(_ sharedLeases: SharedLeases) { self.sharedLeases = sharedLeases }
@@ -86,6 +87,14 @@ package final class RaftStatus: Sendable {
             atomicLeadsAsSoleVoter.store(newValue, ordering: .releasing)
             if !newValue { sharedLeases.clear() }
         }
+    }
+
+    /// The configuration that Raft uses: the newest in the log, committed or not.
+    package var membership: Membership { lockedMembership.withLock { $0 } }
+
+    func note(_ membership: Membership, of member: MemberID) {
+        lockedMembership.withLock { $0 = membership }
+        isLearner = membership.learners.contains(member)
     }
 
     package internal(set) var isLearner: Bool {

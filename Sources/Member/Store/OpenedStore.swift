@@ -259,14 +259,14 @@ package struct OpenedStore {
         throw .unfinished(directory: directoryPath)
     }
 
-    /// Returns the applied membership from the member table, or `initialMembers` if the database is empty.
+    /// Returns the applied membership from the tables, or `initialMembers` if the database is empty.
     ///
     /// If the table is corrupt, the membership is empty: the member can vote, but cannot campaign.
     private func membership(_ initialMembers: [MemberRow]) throws(StorageError) -> Membership {
         guard pages.committedState.pageCount > 0 else { return Membership(initialMembers) }
         do throws(StorageError) {
             return try LoopStore(pages: pages) { _ in }.read { (reader, _) throws(StorageError) in
-                Membership(try MemberTable(connection: reader.connection).all())
+                try Membership(storedOn: reader.connection)
             }
         } catch {
             guard Corruption(error) != nil else { throw error }

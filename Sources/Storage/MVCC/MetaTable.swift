@@ -75,6 +75,10 @@ public struct MetaTable {
         case declaredPodsStart = "declared_pods_start"
         /// The members that allow a spare to replace a voter, as hexadecimal IDs with commas between them.
         case spareSupporters = "spare_supporters"
+        /// Like `spareSupporters`, the members whose release can finish a joint change of the voters.
+        case jointSupporters = "joint_supporters"
+        /// Like `spareSupporters`, the voters before a joint change; absent unless one is in progress.
+        case outgoingVoters = "outgoing_voters"
         /// 1 while authentication is enabled; absent otherwise.
         case authEnabled = "auth_enabled"
         /// Counts changes to users, roles and permissions; absent means 1 (Rules.md A2).

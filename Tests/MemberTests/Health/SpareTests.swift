@@ -37,6 +37,12 @@ import Testing
                 guard let step = plan.next else { break }
                 let (before, index) = (plan, Int(step.member.rawValue) - 1)
                 plan.members[index].role = step.role
+                if let replaced = step.replaced {
+                    plan.members[Int(replaced.rawValue) - 1].role = .learner
+                } else if step.role == .voter {
+                    #expect(
+                        before.members.allSatisfy { $0.role != .voter || $0.fitness == .stable })
+                }
                 stepCount += 1
                 #expect(step.role == .learner || !plan.members[index].neverVotes)
                 // The leader may be wrong about a member that it has not heard from.
@@ -88,6 +94,100 @@ import Testing
         try world.start(0, initialMembers: 4)
         world.run(milliseconds: 8000)
         #expect(spares(world) == [0] && world[0].status.raft.isLearner)
+    }
+
+    private func serves(_ world: ClusterWorld) -> Bool {
+        guard let leader = world.awaitLeader(), case .message = world.ask(leader, .put("a", "1"))
+        else { return false }
+        return true
+    }
+
+    /// Kills a follower that votes; returns it and the spare.
+    private func killVoter(in world: ClusterWorld) throws -> (dead: Int, spare: Int) {
+        let spare = try #require(spares(world)?.first)
+        let dead = try #require((0..<4).first { $0 != spare && $0 != world.leader })
+        world.kill(dead)
+        return (dead, spare)
+    }
+
+    @Test(
+        "two voters that restart in the middle of a swap finish it without the spare",
+        arguments: [false, true])
+    func restartWhileJoint(isCommitted: Bool) throws {
+        let world = try world()
+        let (dead, spare) = try killVoter(in: world)
+        let replica = world[try #require(world.leader)].replica
+        let voters = (0..<4).filter { $0 != dead && $0 != spare }
+        for member in 0..<4 { world.writeMilliseconds[member] = 50 }
+        for _ in 0..<400 where !replica.node.membership.isJoint { world.run(milliseconds: 25) }
+        let joint = replica.node.membership
+        try #require(joint.isJoint)
+        if isCommitted {
+            for _ in 0..<4 where replica.node.membership.isJoint { world.run(milliseconds: 25) }
+            let stored = try replica.store.read { (reader, _) throws(StorageError) in
+                try Membership(storedOn: reader.connection)
+            }
+            // The entry that ends the joint change follows its commit at once.
+            #expect(stored == joint && replica.node.membership == joint.left)
+        }
+        for member in voters + [spare] { world.kill(member) }
+        for voter in voters { try world.start(voter, initialMembers: 4) }
+        #expect(serves(world))
+        world.run(milliseconds: 1000)
+        for voter in voters {
+            #expect(world[voter].replica.node.membership == joint.left)
+            #expect(world[voter].replica.members.published.voteRecord.outgoingVoters.isEmpty)
+        }
+    }
+
+    @Test(
+        "a spare gets a vote only once its disk works, and jointly only if the dead voter's release can finish that",
+        arguments: [true, false])
+    func hungSpare(isUpgraded: Bool) throws {
+        let world = try world {
+            $1.swapsJointly = isUpgraded || $0 != 0
+            $1.leaderPriority = $0 == 1 ? 1 : 0
+        }
+        let spare = try #require(spares(world)?.first)
+        try #require(spare != 0 && world.leader == 1)
+        world.kill(0)
+        world.run(milliseconds: 3000)
+        world.writeMilliseconds[spare] = 4000
+        world.run(milliseconds: 3000)
+        #expect(spares(world) == [spare] && serves(world))
+        world.writeMilliseconds[spare] = nil
+        func stepCount() -> Int {
+            world[1].output.reports.count { if case .movingVote = $0 { true } else { false } }
+        }
+        let before = stepCount()
+        world.run(milliseconds: 7500)
+        #expect(spares(world) == [0] && stepCount() - before == (isUpgraded ? 1 : 2))
+    }
+
+    @Test("a cluster grows only while its voters and the newcomer persist", arguments: [1, 3])
+    func growth(from count: Int) throws {
+        let world = try ClusterWorld(count) {
+            ($0.voting, $0.voterReplacementMilliseconds) = (.movable, 0)
+            ($0.executor.maxLearners, $0.executor.strictReconfigCheck) = (2, false)
+        }
+        let leader = try #require(world.awaitLeader())
+        func addLearner() throws -> Int {
+            let url = ClusterWorld.row(world.rigs.count).peerURLs
+            let request = MemberAddRequest.with { ($0.peerURLs, $0.isLearner) = (url, true) }
+            _ = world.ask(leader, .memberAdd(request, nonce: 1))
+            let rows = world[leader].replica.members.published.rows
+            return try world.join(id: try #require(rows.first { $0.peerURLs == url }).id)
+        }
+        let first = try addLearner()
+        world.run(milliseconds: 3000)
+        let sick = count == 1 ? first : (leader + 1) % 3
+        world.writeMilliseconds[sick] = 5000
+        _ = try addLearner()
+        world.run(milliseconds: 4000)
+        #expect(world[leader].replica.node.voters.count == count && serves(world))
+        world.writeMilliseconds[sick] = nil
+        world.run(milliseconds: 4000)
+        #expect(world[leader].replica.node.voters.count == count + 2)
     }
 
     @Test("a voter in a crash loop is replaced")
