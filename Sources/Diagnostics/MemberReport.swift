@@ -118,6 +118,10 @@ package struct MemberReport: FieldMessage {
     /// This and `events` are nil if the member's release does not report them.
     package var config: ConfigReport?
     package var events: EventLog?
+    /// The IDs of the voters in the newest configuration of the member's log; empty if its release does not report it.
+    package var voters: [String] = []
+    /// During a joint change, the former voters, of which a quorum is needed too.
+    package var outgoingVoters: [String] = []
 
     /// Nil if the member's release does not report it.
     package var state: ServiceState? {
@@ -216,6 +220,8 @@ package struct MemberReport: FieldMessage {
         try fields.field(55, &expiringClients)
         try fields.field(56, &config)
         try fields.field(57, &events)
+        try fields.field(58, &voters)
+        try fields.field(59, &outgoingVoters)
     }
 }
 

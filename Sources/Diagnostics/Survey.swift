@@ -43,6 +43,8 @@ package struct Survey {
     private(set) var strayFailures: [ConnectionFailure] = []
     /// The report with the newest membership; nil if no member responded.
     package private(set) var newest: MemberReport?
+    /// Whether a joint change is in progress; `voters` is then the half that is closer to losing its quorum.
+    private(set) var isSwappingVotes = false
     /// The members whose restart check did not finish while the survey was made.
     package var unchecked: [String] = []
     /// The certificates of the command that made the survey.
@@ -68,7 +70,11 @@ package struct Survey {
         let own = distinct.filter { $0.isSameCluster(reference) }
         foreign = distinct.filter { !$0.isSameCluster(reference) }
         newest = own.filter { !$0.members.isEmpty }.max { $0.applied < $1.applied }
-        members = (newest?.members ?? []).map { row in
+        let voting = VotingGroups(reports: own, committed: newest?.applied ?? 0)
+        isSwappingVotes = voting?.isJoint ?? false
+        members = (newest?.members ?? []).map { listed in
+            var row = listed
+            if let voting { row.isLearner = !voting.decisive.contains(row.id.idText) }
             let report = own.first { $0.id == row.id }
             let remembered = own.compactMap { $0.link(to: row.id)?.supervisor }.first
             return Member(

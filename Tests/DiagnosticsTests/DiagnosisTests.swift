@@ -29,6 +29,30 @@ import Testing
         #expect(diagnosis.verdict == "degraded, tolerates no failure")
     }
 
+    /// The first finding if n3 and the learner n4 are down, and n1 has the newest configuration.
+    private func lostQuorum(voters: [String], outgoing: [String] = []) -> Finding? {
+        let all = reports {
+            $0.members.append(.with { ($0.id, $0.name, $0.isLearner) = (4, "n4", true) })
+            ($0.leader, $0.voters) = (0, ["1", "2", "3"])
+            if $0.id == 1 { ($0.voters, $0.outgoingVoters, $0.lastIndex) = (voters, outgoing, 1) }
+        }
+        return Diagnosis(Survey(reports: Array(all.prefix(2)))).findings.first
+    }
+
+    @Test func anUncommittedPromotionCountsTowardTheQuorum() {
+        let finding = lostQuorum(voters: ["1", "2", "3", "4"])
+        #expect(finding?.evidence.first == "2 of 4 voters can be found, and a quorum is 3.")
+        #expect(finding?.fix.hasPrefix("Bring back n3 or n4") == true)
+    }
+
+    @Test func aJointChangeCountsByItsWeakerHalf() {
+        let (weak, strong) = (["1", "3", "4"], ["1", "2", "3"])
+        for (voters, outgoing) in [(weak, strong), (strong, weak)] {
+            let finding = lostQuorum(voters: voters, outgoing: outgoing)
+            #expect(finding?.evidence.first == "1 of 3 voters can be found, and a quorum is 2.")
+        }
+    }
+
     @Test func namesAreNotInsertedIntoCommands() {
         let text = Survey(reports: reports { _ in }).addingMemberNames(
             "Stop 2, and run \"remove 2\".")

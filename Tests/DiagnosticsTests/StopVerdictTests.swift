@@ -42,6 +42,14 @@ import Testing
         #expect(outcome(down: [5]) { $0.set(.diskFull, if: $0.id == 4) } == .no)
     }
 
+    @Test func noMemberMayStopDuringASwap() {
+        func swap(_ report: inout MemberReport) {
+            (report.voters, report.outgoingVoters) = (["1", "2", "3"], ["2", "3", "4"])
+            report.lastIndex = 100
+        }
+        #expect(outcome(swap) == .no)
+    }
+
     @Test func theRemainingVotersMustReachEachOther() {
         func cutThirdFromFourth(_ report: inout MemberReport) {
             if report.id == 4 { report.links[2].isConnected = false }

@@ -33,6 +33,7 @@ package struct StopVerdict {
     package init(stopping member: Survey.Member, in survey: Survey, committed: UInt64) {
         self.survey = survey
         obstacles = survey.divergence?.evidence ?? []
+        if survey.isSwappingVotes { obstacles.append("A spare is replacing a voter.") }
         let others = survey.members.filter { $0.row.id != member.row.id }
         checkQuorum(of: others.filter { !$0.row.isLearner }, committed: committed)
         guard member.report != nil || survey.isConnected(member) else {

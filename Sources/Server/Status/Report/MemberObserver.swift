@@ -234,6 +234,9 @@ final class MemberObserver: Sendable {
         (report.committed, report.applied) = (
             status.raft.committed.rawValue, status.published.applied.rawValue
         )
+        let membership = status.raft.membership
+        report.voters = membership.voters.map(\.idText)
+        report.outgoingVoters = membership.outgoing.map(\.idText)
         report.revision = status.published.revision
         report.compactedRevision = max(0, status.published.compactedRevision)
         report.lastCompaction = Int64(metrics.mvcc.compactionLastSeconds.value)
