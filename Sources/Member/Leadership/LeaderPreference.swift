@@ -1,4 +1,4 @@
-// LeaderPreference.swift: when a leader gives way to a member that reaches more peers, or has a higher priority.
+// LeaderPreference.swift: when a leader gives way to a member that reaches more voters, or has a higher priority.
 // Belongs here: who is fit, and the waits that prevent flapping. Never here: the transfer (TransferCoordinator.swift).
 //
 // Priorities play no part in elections, so they cannot prevent one. Only a leader acts on them, by a transfer.
@@ -27,7 +27,7 @@ struct LeaderPreference {
         var healthySince: Tick?
         /// The last term in which it said that it is unfit to lead.
         var unfitTerm: Term?
-        /// Since when it reaches every member that the leader does, and another.
+        /// Since when it reaches every voter that the leader does, and another.
         var reachesMoreSince: Tick?
         /// The last term in which it was chosen for its links; if that term goes on, the transfer has failed.
         var bridgingTerm: Term?
@@ -132,7 +132,9 @@ struct LeaderPreference {
         return (best.member, "that member has a higher priority")
     }
 
-    /// How many more members a voter could lead than this leader; negative if it would cut one off.
+    /// How many more voters a voter could lead than this leader; negative if it would cut a member off.
+    ///
+    /// The quorum comes first: a learner is no reason for a transfer, nor against one that gains a voter.
     private func gain(under voter: MemberID, on node: RaftNode, monitor: HealthMonitor) -> Int {
         // Members of older releases appear only in this count.
         let unreachedCount = node.membership.voters.count {
@@ -141,11 +143,16 @@ struct LeaderPreference {
         guard candidacy(of: voter).unreachedCount <= unreachedCount else { return -1 }
         guard let theirs = monitor[voter]?.freshBeacon(at: monitor.time)?.reached else { return 0 }
         let own = monitor.reached
-        guard own.allSatisfy({ $0 == voter || theirs.contains($0) }) else { return -1 }
+        let lost = own.filter { $0 != voter && !theirs.contains($0) }
+        guard !lost.contains(where: node.membership.isVoter) else { return -1 }
         #if SIMULATION
             if ServerBug.cutLinkIgnored.isPlanted { return 0 }
         #endif
-        return theirs.count { !own.contains($0) && monitor[$0] != nil && !node.isResponsive($0) }
+        let gained = theirs.count {
+            $0 != node.id && node.membership.isVoter($0) && !own.contains($0)
+                && !node.isResponsive($0)
+        }
+        return gained > 0 || lost.isEmpty ? gained : -1
     }
 
     private func outranksLeader(_ candidacy: Candidacy) -> Bool {
