@@ -15,6 +15,7 @@ final class ProcessOutput: ReplicaOutput {
     private var posted: [[LoopMessage]]
     private var traffic: [PeerTraffic] = []
     private var isLeading = false
+    private var turnsClientsAway = false
     /// The time until which the fault `split` drops this process's Raft messages.
     private var dropsMessagesUntil: Moment?
 
@@ -144,6 +145,11 @@ final class ProcessOutput: ReplicaOutput {
         case .leaderChanged(term: _, leader: nil):
             world.network.lostLeader(process)
             world.awaitEnds(ofStreamsOn: process)
+        case .readinessChanged(let health):
+            let wasClosed = exchange(&turnsClientsAway, with: health.turnsClientsAway)
+            if turnsClientsAway, !wasClosed {
+                world.checkClosing(of: process.node, in: health.state)
+            }
         case .movingVote(let member, _): world.checkVoteChange(of: member, by: process)
         case .removed: process.ending = .removed
         case .stopped(let error): process.ending = .failed("\(error)")
@@ -152,7 +158,7 @@ final class ProcessOutput: ReplicaOutput {
             .repaired,
             .logCorrupt, .diskFull, .quotaNear, .quotaReached, .otherIncarnation, .logWentBackwards,
             .format, .batchRepeated, .batchExceedsBudget, .quotaRuleReached, .quotaRuleChanged,
-            .compactionPaused, .readinessChanged, .cleanedUp:
+            .compactionPaused, .cleanedUp:
             break
         }
     }

@@ -8,6 +8,8 @@ import Raft
 extension World {
     /// The time for a member to notice its fault, or for its evidence to expire.
     private static let noticeMicroseconds: UInt64 = .seconds(20)
+    /// Less than a request's timeout, because clocks drift.
+    private static let unservedMicrosecondsMin: UInt64 = .seconds(6)
 
     /// Call this once `quorum` has served a write, which the sick members' reads must then see.
     func checkSickMembers(
@@ -32,6 +34,21 @@ extension World {
                 }
             }
         }
+    }
+
+    /// Checks a member's decision to turn clients away: it must know that it cannot serve, or not have served lately.
+    func checkClosing(of node: SimulatedNode, in state: ServiceState) {
+        guard state != .outOfSpace, state != .corrupt else { return }
+        let recent = clients.history.operations.reversed().prefix {
+            $0.invoked + Self.unservedMicrosecondsMin > now.microseconds
+        }
+        let served = recent.first {
+            $0.member == node.identity.member.rawValue && $0.isLinearizable && $0.completion != nil
+        }
+        guard let served else { return }
+        fail(
+            "availability",
+            "\(node.name) turns clients away, although it has just served call \(served.number)")
     }
 
     /// Tries a read on a member, and returns what is still wrong with its behavior.

@@ -16,6 +16,7 @@ from pathlib import Path
 import grpc
 import pytest
 
+from availability.faults import Intercepted, intercept
 from cluster import Cluster, wait_until
 from etcdctl import TOOLS
 from migration import martlet, refused
@@ -43,6 +44,10 @@ def test_a_member_without_a_quorum_serves_only_probes_and_operators(tmp_path, re
         assert watch.stdout.readline() == b"PUT\n"
         for member in others:
             member.kill()
+        # The member closes while this request waits, and lets it run to its deadline.
+        with pytest.raises(grpc.RpcError, match="DEADLINE_EXCEEDED"):
+            cluster.client(last).put(b"/late", b"v")
+        assert "turning clients away" in last.log()
         at = f"--endpoints={last.url}"
         _, document = finding("turns-clients-away", at, saying="follows no leader")
         assert document["members"][0]["service_state"] == "no-leader"
@@ -90,7 +95,7 @@ def test_a_member_whose_replica_thread_is_blocked_turns_clients_away():
             time.sleep(1)
             count = sick.log().count("unresponsive thread")
             with replica_thread_stopped(sick):
-                time.sleep(6)
+                time.sleep(9)
                 if sick.log().count("unresponsive thread") == count:
                     return False
                 assert [get(sick, path) for path in ("/livez", "/readyz")] == [200, 503]
@@ -100,6 +105,28 @@ def test_a_member_whose_replica_thread_is_blocked_turns_clients_away():
         wait_until(is_noticed, "the member notices it")
         wait_until(lambda: "serves again" in sick.log().rpartition("turning clients away")[2], "the recovery")
         assert get(sick, "/version") == 200
+
+
+def test_a_follower_whose_fsync_stalls_keeps_serving_but_is_unfit_to_vote():
+    with Cluster(3, start=False) as cluster:
+        sick = cluster.members[2]
+        control = intercept(sick, "disk")
+        for member in cluster.members[:2]:
+            member.start(wait=False)
+        cluster.wait_agreed(cluster.members[:2])
+        sick.start()
+        cluster.client(sick).put(b"/k")
+        control[Intercepted.FIELDS.index("is_hung")] = 1
+        try:
+            for _ in range(9):
+                cluster.client(sick).put(b"/k")
+                time.sleep(1)
+            assert get(sick, "/readyz") == 200
+            report = status(f"--endpoints={cluster.endpoints}", "--timeout=20s")["members"][2]
+            assert (report["service_state"], report["working"]) == ("slow-disk", False)
+        finally:
+            control[Intercepted.FIELDS.index("is_hung")] = 0
+        assert "turning clients away" not in sick.log()
 
 
 def test_a_starved_member_says_so_and_recovers():
@@ -112,6 +139,7 @@ def test_a_starved_member_says_so_and_recovers():
             sick.resume()
             return "hardly gets any CPU time" in sick.log()
         wait_until(starve, "the member notices it")
+        assert "turning clients away" not in sick.log()
         wait_until(lambda: get(sick, "/readyz") == 200, "readiness")
 
 

@@ -8,7 +8,7 @@ enum HealthLimits {
     static let check: UInt64 = 100
     /// How long news of a peer counts; one beacon may be lost.
     static let freshness: UInt64 = 1250
-    /// How long a member may lack its leader, or be behind it, and still serve.
+    /// How long a member may lack its leader, or be behind it, and still be ready.
     ///
     /// It covers a failover, and the transfer that bypasses a cut link. It is more than twice `freshness`, so a fault
     /// of the whole cluster ends all evidence before any member acts on it.
@@ -19,9 +19,4 @@ enum HealthLimits {
     static let evidenceMin: UInt64 = 1000
     /// How long clients stay turned away after the last evidence; it covers an election among the peers.
     static let evidenceLifetime: UInt64 = 5000
-    /// How long a member must serve before it takes clients again after a first relapse; further ones double it.
-    static let probation: UInt64 = 5000
-    static let probationMax: UInt64 = 40_000
-    /// How long after it took clients again a new problem counts as a relapse.
-    static let relapse: UInt64 = 60_000
 }

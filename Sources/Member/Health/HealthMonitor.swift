@@ -94,7 +94,9 @@ final class HealthMonitor: ReplicaPart {
         let (state, before) = (assess(hasEvidence: hasEvidence), health)
         let mayDivert = hasEvidence && settings.closesWhenSick
         status.assessment.mayDivert = mayDivert
-        diversion.update(state, hasEvidence: mayDivert, now: time)
+        diversion.update(
+            state, isOverdue: staleness >= settings.requestTimeoutMilliseconds,
+            hasEvidence: mayDivert, now: time)
         health = MemberHealth(state: state, turnsClientsAway: diversion.turnsClientsAway)
         if health != before {
             status.assessment.health = health
@@ -135,24 +137,31 @@ final class HealthMonitor: ReplicaPart {
         }
         guard let leader = node.leader else { return }
         guard leader != node.id else {
-            let responsive = node.voters.count { $0 == leader || node.isResponsive($0) }
-            if responsive > node.voters.count / 2 { leaderContact = time }
+            let quorum = JointQuorum(node.membership)
+            if quorum.isMet(by: { $0 == leader || node.isResponsive($0) }) { leaderContact = time }
             return lag = LagDetector()
+        }
+        if health.state == .noLeader, health.turnsClientsAway {
+            lag.noteOutage(from: leaderContact, to: time)
         }
         // A member that is far behind may not know its leader as a member yet.
         let peer = self[leader]
         if peer?.freshBeacon(at: time)?.heard.contains(node.id) != false {
             leaderContact = max(leaderContact, peer?.lastHeard ?? time)
         }
-        if health.state == .noLeader, health.turnsClientsAway { lag.noteOutage(at: time) }
         // After an outage, only a new beacon shows how far the leader has come; an older release sends none.
         if let beacon = peer?.freshBeacon(at: time) {
             leaderApplied = beacon.applied
-        } else if let outage = lag.lastOutage, time.since(outage) < HealthLimits.freshness {
+        } else if let outage = lag.outage, time.since(outage.end) < HealthLimits.freshness {
             return
         }
-        lag.update(applied: status.published.applied, target: leaderApplied, now: time)
+        lag.update(
+            applied: status.published.applied, target: leaderApplied, now: time,
+            lagMax: settings.requestTimeoutMilliseconds)
     }
+
+    /// How long the oldest linearizable request on this member would have waited by now.
+    private var staleness: UInt64 { max(time.since(leaderContact), lag.milliseconds(at: time)) }
 
     private var diskWait: UInt64 { now.since(saver.saves.oldestRequestedAt ?? now) }
 
@@ -164,7 +173,8 @@ final class HealthMonitor: ReplicaPart {
         var lacksLeader =
             time.since(leaderContact)
             >= max(HealthLimits.tolerance, election + 3 * settings.heartbeatMilliseconds)
-        var isLagging = lag.isLagging || status.appends.isStalled
+        var isLagging =
+            lag.milliseconds(at: time) >= HealthLimits.tolerance || status.appends.isStalled
         #if SIMULATION
             if ServerBug.isolationUnnoticed.isPlanted { lacksLeader = false }
             if ServerBug.lagUnnoticed.isPlanted { isLagging = status.appends.isStalled }
@@ -173,13 +183,15 @@ final class HealthMonitor: ReplicaPart {
         if status.corruption.hasLocalCorruption { return .corrupt }
         if isOutOfSpace { return .outOfSpace }
         if status.threads.isStarved { return .starved }
-        if diskWait >= timeout { return .diskStalled }
+        // A follower that applies what the others commit serves without its disk.
+        let lacksCommits = time.since(commitProgress.time) >= timeout
+        if diskWait >= timeout, isLagging || lacksCommits { return .diskStalled }
         if isLagging { return .lagging }
         if status.relay.condition.isUnavailable { return .cannotRelay }
         // Under NOSPACE a member stays ready, as in etcd.
         if status.resources.isDiskFull { return .diskFull }
         let awaitsQuorum = !status.published.isOutOfSpace && !status.raft.leadsAsSoleVoter
-        if awaitsQuorum, time.since(commitProgress.time) >= timeout { return .noCommits }
+        if awaitsQuorum, lacksCommits { return .noCommits }
         return diskWait >= HealthLimits.slowDisk ? .slowDisk : .healthy
     }
 
@@ -200,15 +212,15 @@ final class HealthMonitor: ReplicaPart {
         #if SIMULATION
             if settings.isFirstRelease { return }
         #endif
-        let delay = max(
-            time.since(leaderContact), time.since(commitProgress.time), lag.milliseconds(at: time))
+        let delay = max(staleness, time.since(commitProgress.time))
         var beacon = HealthBeacon(
             state: health.state,
             takesClients: health == MemberHealth() && delay <= HealthLimits.freshness
                 && hasCaughtUp && !status.raft.refusesAsLearner,
             incarnation: status.replica.incarnation, applied: lastBeacon.content.applied,
             heard: peers.filter { $0.isHeard(at: time) }.map(\.id), reached: reached,
-            voting: settings.voting, failureDomain: settings.failureDomain)
+            voting: settings.voting, failureDomain: settings.failureDomain,
+            swapsJointly: settings.swapsJointly)
         guard beacon != lastBeacon.content || now.since(lastBeacon.time) >= HealthLimits.beacon
         else { return }
         beacon.applied = status.published.applied

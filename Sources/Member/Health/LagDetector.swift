@@ -1,30 +1,34 @@
-// LagDetector.swift: detects that a follower applies entries much later than its leader, whatever the cause.
-// Belongs here: the rule. Never here: entries that the member knows it has refused (AppendAdmission.swift).
+// LagDetector.swift: measures how much later than its leader a follower applies entries, whatever the cause.
+// Belongs here: the measure. Never here: entries that the member knows it has refused (AppendAdmission.swift).
 
 internal import Etcd
 internal import Raft
 
-/// Times how long a member takes to reach one of its leader's positions after another.
+/// Times how long a member takes to reach each of its leader's positions.
 struct LagDetector {
-    private var goal: (index: LogIndex, since: Tick)?
-    /// Set when a goal is overdue, and cleared only when one is reached promptly.
-    private(set) var isLagging = false
-    /// When the member last turned clients away for lack of a leader; nil once it has caught up.
-    private(set) var lastOutage: Tick?
+    /// The leader's positions that this member has not reached, oldest first.
+    private var goals: [(index: LogIndex, since: Tick)] = []
+    /// The period without a leader in which the member turned clients away, until it learns what it has missed.
+    private(set) var outage: (start: Tick, end: Tick)?
 
-    func milliseconds(at now: Tick) -> UInt64 { now.since(goal?.since ?? now) }
+    /// How long ago the leader had applied the first entry that this member lacks.
+    func milliseconds(at now: Tick) -> UInt64 {
+        now.since(outage?.start ?? goals.first?.since ?? now)
+    }
 
-    /// Counts the member as lagging until it has shown otherwise.
-    mutating func noteOutage(at now: Tick) { (isLagging, lastOutage) = (true, now) }
+    /// Counts what the member turns out to have missed as due since `start`.
+    mutating func noteOutage(from start: Tick, to end: Tick) { outage = (start, end) }
 
-    /// - Parameter target: the index that the leader is known to have applied.
-    mutating func update(applied: LogIndex, target: LogIndex, now: Tick) {
-        guard applied < target else { return self = LagDetector() }
-        if let goal, applied < goal.index {
-            if milliseconds(at: now) >= HealthLimits.tolerance { isLagging = true }
-            return
+    /// - Parameters:
+    ///   - target: the index that the leader is known to have applied.
+    ///   - lagMax: longer lags are not told apart, which bounds the number of goals.
+    mutating func update(applied: LogIndex, target: LogIndex, now: Tick, lagMax: UInt64) {
+        if target > goals.last?.index ?? applied { goals.append((target, outage?.start ?? now)) }
+        outage = nil
+        while let first = goals.first,
+            first.index <= applied || goals.count > 1 && now.since(goals[1].since) >= lagMax
+        {
+            goals.removeFirst()
         }
-        if goal != nil, milliseconds(at: now) <= HealthLimits.freshness { isLagging = false }
-        goal = (target, now)
     }
 }

@@ -13,6 +13,7 @@ package enum ServiceState: String, Sendable {
     // The member cannot serve.
     /// Its disk is full, and it is about to refuse the entries that the others go on committing.
     case outOfSpace = "out-of-space"
+    /// A disk write has waited for a request's timeout, and the member has stopped applying entries promptly.
     case diskStalled = "disk-stalled"
     case corrupt
     case lagging
@@ -55,7 +56,5 @@ package struct MemberHealth: Equatable, Sendable {
     package var turnsClientsAway = false
 
     /// Why the member is not ready; nil if it is.
-    package var unreadiness: String? {
-        !state.serves ? state.text : turnsClientsAway ? "has only just recovered" : nil
-    }
+    package var unreadiness: String? { state.serves ? nil : state.text }
 }

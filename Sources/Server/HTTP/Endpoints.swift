@@ -450,8 +450,9 @@ extension RequestRouter {
         {
             return report("this member \(reason)")
         }
-        // A hung disk can block the replica too, which then cannot report it.
-        if linearizable, let oldest = context.status.saves.oldestSave,
+        // A hung disk can block the replica too, which then cannot report it, and a sole voter reads without it.
+        if linearizable, context.status.raft.leadsAsSoleVoter,
+            let oldest = context.status.saves.oldestSave,
             context.environment.now.since(oldest) >= context.limits.requestTimeoutMilliseconds
         {
             return report("a disk write has stalled")

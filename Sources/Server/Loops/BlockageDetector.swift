@@ -14,8 +14,6 @@ final class BlockageDetector {
     }
 
     private static let intervalNanoseconds: UInt64 = 250_000_000
-    /// Checks are counted rather than time, so that a pause of the whole process is no blockage.
-    private static let missedMax = 12
     /// How many late checks in a row show starvation, and how many punctual ones end it.
     private static let streakMin = 3
 
@@ -23,13 +21,20 @@ final class BlockageDetector {
     private let loop: any EventLoop
     private let status: SharedStatus
     private let changed: () -> Void
+    /// Checks are counted rather than time, so that a pause of the whole process is no blockage.
+    private let missedMax: Int
     private var lastTime = timespec()
     private var missed = 0
     private var streak = 0
     private var nextCheck: UInt64 = 0
 
-    init(_ loop: any EventLoop, status: SharedStatus, changed: @escaping () -> Void) {
+    /// - Parameter timeoutMilliseconds: how long the thread must not have run to count as blocked.
+    init(
+        _ loop: any EventLoop, status: SharedStatus, timeoutMilliseconds: UInt64,
+        changed: @escaping () -> Void
+    ) {
         (self.loop, self.status, self.changed) = (loop, status, changed)
+        missedMax = Int(timeoutMilliseconds / (Self.intervalNanoseconds / 1_000_000))
         loop.execute { [clock] in
             var id = clockid_t()
             if pthread_getcpuclockid(pthread_self(), &id) == 0 { clock.id.withLock { $0 = id } }
@@ -60,7 +65,7 @@ final class BlockageDetector {
         (lastTime, missed) = (time, hasRun || !status.assessment.mayDivert ? 0 : missed + 1)
         // A thread that is merely idle runs this.
         if missed == 1 { loop.execute {} }
-        guard status.threads.isReplicaBlocked != (missed >= Self.missedMax) else { return }
+        guard status.threads.isReplicaBlocked != (missed >= missedMax) else { return }
         status.threads.isReplicaBlocked.toggle()
         changed()
     }

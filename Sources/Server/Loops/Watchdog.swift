@@ -8,6 +8,7 @@ internal import Machine
 internal import Member
 internal import NIOCore
 internal import NIOPosix
+internal import Settings
 internal import Storage
 internal import Synchronization
 
@@ -114,8 +115,10 @@ final class Watchdog {
 extension ServerNode {
     /// Creates a watchdog for this node's loops, to be used from the node's start until just before it stops.
     func makeWatchdog() -> Watchdog {
-        let blockage = BlockageDetector(peerGroup.next(), status: status) {
-            [status, portOpener, logger] in
+        let blockage = BlockageDetector(
+            peerGroup.next(), status: status,
+            timeoutMilliseconds: UInt64(configuration.requestTimeout.milliseconds)
+        ) { [status, portOpener, logger] in
             portOpener.divertClients(by: status)
             ServerNode.log(.readinessChanged(status.health), logger)
         }

@@ -75,7 +75,7 @@ extension FlagTable {
             """),
         Flag(
             "martlet-close-when-sick", default: "true", .member, .boolean(\.closesWhenSick),
-            "Turn clients away while this member cannot serve and another can."),
+            "Turn clients away while their requests would fail on this member, and another serves."),
         Flag(
             "martlet-close-when-isolated", default: "false", .member,
             .boolean(\.closesWhenIsolated),

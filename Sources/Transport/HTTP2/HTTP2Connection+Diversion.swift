@@ -47,9 +47,4 @@ extension HTTP2Connection {
         closesAfterFlush = true
         return false
     }
-
-    var hasOnlyDiagnosticCalls: Bool {
-        !calls.isEmpty
-            && calls.allSatisfy { $0.methodIndex >= 0 && methods.areDiagnostic[$0.methodIndex] }
-    }
 }

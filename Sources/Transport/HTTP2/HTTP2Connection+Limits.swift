@@ -97,7 +97,7 @@ extension HTTP2Connection {
     }
 
     func pingAckReceived() {
-        if admitPing() { drainPingAckReceived() }
+        if admitPing() { sendFinalGoAway() }
     }
 
     private func admitPing() -> Bool {
@@ -248,10 +248,11 @@ extension HTTP2Connection {
         return (context?.channel.unwrittenBytes ?? 0) > 0
     }
 
-    func drainPingAckReceived() {
+    func sendFinalGoAway() {
         guard isDraining, !hasSentFinalGoAway, let session else { return }
         hasSentFinalGoAway = true
         session.goAway(NGHTTP2_NO_ERROR, debugText: "graceful_stop")
+        if !isInSession { loop.markDirty(self) }
         finishDrainIfIdle()
     }
 

@@ -80,7 +80,7 @@ extension HTTP2Connection {
     /// Closes the connection after its open calls; GOAWAY tells the client that any call in flight was not processed.
     func closeWhenIdle() {
         (isDraining, drainStartTime) = (true, loop.nowNanoseconds)
-        drainPingAckReceived()
+        sendFinalGoAway()
     }
 
     var isInReserve: Bool { context.map { loop.reserve.contains($0.channel) } ?? false }

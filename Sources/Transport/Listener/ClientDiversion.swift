@@ -8,9 +8,6 @@ import Synchronization
 
 /// The switch for all listeners of one `HandlerRegistry`.
 package final class ClientDiversion: Sendable {
-    /// How long the calls in flight get to complete.
-    private static let grace = TimeAmount.milliseconds(750)
-
     private let flag = Atomic(false)
     private let leaderlessFlag = Atomic(false)
     private let listeners = Mutex<[ConnectionSet]>([])
@@ -43,15 +40,13 @@ package final class ClientDiversion: Sendable {
         }
     }
 
-    /// Drains a connection, and soon closes it, unless it only carries a diagnostic call such as a download.
+    /// Ends a connection's long-lived calls, and closes it once the others have ended as they would otherwise.
     private static func evict(_ channel: any Channel) {
         channel.pipeline.fireUserInboundEventTriggered(DrainEvent())
-        channel.eventLoop.scheduleTask(in: grace) {
-            channel.pipeline.handler(type: HTTP2Connection.self).whenComplete { result in
-                if case .success(let connection) = result, connection.hasOnlyDiagnosticCalls {
-                    return
-                }
-                channel.close(promise: nil)
+        // A client that does not acknowledge the notice must not go on sending requests.
+        channel.eventLoop.scheduleTask(in: .nanoseconds(Limits.goAwayAckNanoseconds)) {
+            channel.pipeline.handler(type: HTTP2Connection.self).whenSuccess {
+                $0.sendFinalGoAway()
             }
         }
     }

@@ -47,25 +47,50 @@ import Testing
         #expect(world.leader != leader && closings(in: world) == 0)
     }
 
-    @Test(
-        "a follower with a hung disk turns clients away until its evidence expires",
-        arguments: [true, false])
-    func hungDisk(closes: Bool) throws {
-        let world = try ClusterWorld(3) { $0.closesWhenSick = closes }
+    @Test("a follower that applies entries keeps its clients while its disk hangs, but is unfit")
+    func hungDisk() throws {
+        let world = try ClusterWorld(3)
         let leader = try #require(world.awaitLeader())
         let (sick, other) = ((leader + 1) % 3, (leader + 2) % 3)
         world.run(milliseconds: 1000)
         world.writeMilliseconds[sick] = 1_000_000
-        _ = world.ask(leader, .put("a", "1"))
-        world.run(milliseconds: 8000)
-        #expect(
-            world[sick].status.health == MemberHealth(state: .diskStalled, turnsClientsAway: closes)
-        )
+        for round in 0..<10 {
+            guard case .message = world.ask(sick, .put("a", "\(round)")) else {
+                return #expect(Bool(false), "put \(round) failed")
+            }
+            world.run(milliseconds: 1000)
+        }
+        #expect(world[sick].status.health == MemberHealth(state: .slowDisk))
         world.kill(other)
         _ = world.ask(leader, .put("a", "2"))
         world.run(milliseconds: 6000)
         #expect(world[sick].status.health == MemberHealth(state: .diskStalled))
         #expect(world[leader].status.health == MemberHealth(state: .noCommits))
+        #expect(closings(in: world) == 0)
+    }
+
+    @Test(
+        "a learner that lacks only its leader closes after a request's timeout, each time, and moves no leader",
+        arguments: [true, false])
+    func cutLinkToLearner(closes: Bool) throws {
+        let world = try ClusterWorld(4) {
+            ($0.closesWhenSick, $0.preferenceMilliseconds) = (closes, 1000)
+            $0.voting = $0.member.id == ClusterWorld.id(3) ? .never : .movable
+        }
+        world.run(milliseconds: 5000)
+        let leader = try #require(world.leader)
+        try #require(world[3].status.raft.isLearner)
+        for _ in 0..<2 {
+            world.cuts = [.init(from: leader, to: 3), .init(from: 3, to: leader)]
+            world.run(milliseconds: 6500)
+            #expect(world[3].status.health == MemberHealth(state: .noLeader))
+            world.run(milliseconds: 1000)
+            #expect(
+                world[3].status.health == MemberHealth(state: .noLeader, turnsClientsAway: closes))
+            world.cuts = []
+            world.run(milliseconds: 600)
+            #expect(world[3].status.health == MemberHealth() && world.leader == leader)
+        }
     }
 
     @Test("the back-off of a leader that fails every 30 s grows, and a long pause resets it")
@@ -79,35 +104,37 @@ import Testing
         #expect(seconds == [10, 20, 40, 80, 10])
     }
 
-    @Test("each relapse doubles the time for which a member must serve before it takes clients")
-    func probation() {
+    @Test("a member is closed only while a peer serves, but stays so through an election")
+    func evidence() {
         var policy = DiversionPolicy(closesWhenIsolated: false)
-        var now: UInt64 = 0
-        func seconds(in state: ServiceState) -> UInt64 {
-            let start = now
-            while policy.turnsClientsAway == state.serves, now - start < 100_000 {
-                now += 100
-                policy.update(state, hasEvidence: true, now: Tick(milliseconds: now))
-            }
-            return (now - start) / 1000
+        let closed = (UInt64(0)..<12).filter { second in
+            policy.update(
+                .lagging, isOverdue: true, hasEvidence: (2...4).contains(second),
+                now: Tick(milliseconds: 1000 * second))
+            return policy.turnsClientsAway
         }
-        let waits = [0, 0, 0, 0, 0, 0, 60_000].map { (pause: UInt64) in
-            now += pause
-            #expect(seconds(in: .lagging) <= 1)
-            return seconds(in: .healthy)
-        }
-        #expect(waits == [0, 5, 10, 20, 40, 40, 0])
+        #expect(closed == [3, 4, 5, 6, 7, 8])
     }
 
-    @Test(
-        "a steady lag counts from three seconds, without flapping", arguments: [20, 40] as [UInt64])
+    @Test("a steady lag is measured without flapping", arguments: [20, 50, 100] as [UInt64])
     func steadyLag(steps: UInt64) {
         var lag = LagDetector()
-        for step in UInt64(0)..<200 {
+        for step in UInt64(0)..<300 {
+            let now = Tick(milliseconds: 100 * step)
             lag.update(
-                applied: LogIndex(step), target: LogIndex(step + steps),
-                now: Tick(milliseconds: 100 * step))
-            #expect(lag.isLagging == (steps > 30 && step >= 30))
+                applied: LogIndex(step), target: LogIndex(step + steps), now: now, lagMax: 7000)
+            if step >= steps { #expect(lag.milliseconds(at: now) == min(100 * steps - 100, 7000)) }
         }
+    }
+
+    @Test("what a closed member has missed in an outage counts from the outage's start")
+    func lagAfterOutage() {
+        var lag = LagDetector()
+        let end = Tick(milliseconds: 9000)
+        lag.noteOutage(from: Tick(milliseconds: 1000), to: end)
+        lag.update(applied: LogIndex(1), target: LogIndex(5), now: end, lagMax: 7000)
+        #expect(lag.milliseconds(at: end) == 8000)
+        lag.update(applied: LogIndex(5), target: LogIndex(6), now: end, lagMax: 7000)
+        #expect(lag.milliseconds(at: end) == 0)
     }
 }
