@@ -4,20 +4,26 @@ Belongs here: what it says about each. Never here: the timeline in a browser (te
 """
 
 import json
+import os
 import time
 from contextlib import contextmanager
 from datetime import datetime
+from pathlib import Path
 
 import pytest
 
+import shims
+from client import Client
 from cluster import Cluster, wait_until
 from migration import martlet, refused
+from resource_limits import fill, small_disk  # noqa: F401
 from server import Server
 from status import finding, flags_of
 
 pytestmark = pytest.mark.martlet
 
 SECONDS = 6
+DAY = 86400
 
 
 def events(*flags):
@@ -116,3 +122,87 @@ def test_a_corrupt_file_costs_only_the_events():
         server.start()
         assert [each["kind"] for each in events(at)["events"]] == ["started"]
         refused("events", "--since=17", at, saying="an age such as 12h", status=2)
+
+
+def kinds(server):
+    return [each["kind"] for each in events(f"--endpoints={server.url}")["events"]]
+
+
+def test_a_torn_file_keeps_the_events_before_the_tear():
+    with Server() as server:
+        server.restart()
+        server.stop()
+        file = next(server.data_dir.rglob("events"))
+        os.truncate(file, file.read_bytes().index(b"was stopped"))
+        server.start()
+        assert kinds(server) == ["started", "crashed"]
+
+
+def test_the_file_of_0_11_0_is_read():
+    with Server() as server:
+        server.stop()
+        # An alarm from 1 ms after 1970 that has not ended, and the reason for the stop.
+        next(server.data_dir.rglob("events")).write_bytes(b"\x0a\x09\x08\x01\x1a\x05alarm\x22\x0bwas stopped")
+        server.start()
+        assert kinds(server) == ["alarm", "stopped"]
+
+
+def test_a_full_disk_keeps_its_events_and_a_clean_stop(small_disk):  # noqa: F811
+    with Server(data_dir=small_disk / "data") as server, Client(server.endpoint) as client:
+        wait_until(lambda: any(server.data_dir.rglob("events")), "the first save")
+        client.alarm("ACTIVATE", 1, "NOSPACE")
+        ballast = fill(small_disk, 0)
+        wait_until(lambda: "alarm" in kinds(server), "the alarm is an event")
+        before = kinds(server)
+        assert os.statvfs(small_disk).f_bavail == 0
+        server.stop()
+        ballast.unlink()
+        server.start()
+        assert kinds(server)[:len(before)] == before
+        assert "stopped" in kinds(server) and "crashed" not in kinds(server)
+
+
+@pytest.fixture
+def clock(tmp_path):
+    """A server, the file with the error of its clock, and a check that its events have true times and this order."""
+    file, began = tmp_path / "clock", time.time()
+
+    def check(*expected):
+        found = [each for each in events(f"--endpoints={server.url}")["events"] if each["kind"] in expected]
+        assert [each["kind"] for each in found] == list(expected)
+        assert all(began - 2 <= start(each) <= time.time() + 1 for each in found), found
+        assert all(0 <= (each["duration_seconds"] or 0) <= time.time() - began + 1 for each in found), found
+
+    with Server(environment={"LD_PRELOAD": str(shims.shim("wrong_clock", tmp_path)),
+                             "WRONG_CLOCK": str(file)}) as server:
+        yield server, file, check
+
+
+@pytest.mark.parametrize("step", [3 * DAY, -3 * DAY])
+def test_the_clock_steps_during_an_alarm_and_during_an_outage(clock, step):
+    server, error, check = clock
+    with Client(server.endpoint) as client:
+        client.alarm("ACTIVATE", 1, "NOSPACE")
+        wait_until(lambda: "alarm" in kinds(server), "the alarm is an event")
+        error.write_text(str(step))
+        check("started", "alarm", "clock")
+        client.alarm("DEACTIVATE", 1, "NOSPACE")
+    file = next(server.data_dir.rglob("events"))
+    wait_until(lambda: abs(file.stat().st_mtime - time.time() - step) < 60, "the step is saved")
+    server.kill()
+    error.write_text("0")
+    server.start()
+    check("started", "alarm", "clock", "crashed", "clock")
+
+
+@pytest.mark.parametrize("step", [3 * DAY, -3 * DAY])
+def test_a_clock_that_is_wrong_after_a_boot_moves_no_earlier_event(clock, step):
+    server, error, check = clock
+    server.stop()
+    file, boot = next(server.data_dir.rglob("events")), Path("/proc/sys/kernel/random/boot_id").read_bytes()
+    file.write_bytes(file.read_bytes().replace(boot[:36], b"0" * 36))
+    error.write_text(str(step))
+    server.start()
+    check("started", "stopped")
+    error.write_text("0")
+    check("started", "stopped", "clock")

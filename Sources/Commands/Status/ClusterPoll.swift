@@ -90,9 +90,14 @@ struct ClusterPoll {
                 }
             }
             do throws(ClientError) {
-                let response: ClusterReport = try call(.report)
+                var response: ClusterReport = try call(.report)
                 guard !response.reports.isEmpty else {
                     throw .protocolError(reason: "its report is empty")
+                }
+                // One history needs one clock, and `--since` refers to this host's.
+                let now = WallClock.nanosecondsSince1970 / 1_000_000
+                for index in response.reports.indices where request.hasAllEvents {
+                    response.reports[index].events?.adjust(receivedAt: now)
                 }
                 return Survey.Attempt(url: url, reports: response.reports)
             } catch .refused(let status) where status.code == .unimplemented {

@@ -9,7 +9,7 @@ package struct MemberEvent: FieldMessage, Hashable {
     /// The kinds other than a member's `ServiceState`, whose raw value is a kind too.
     package enum Kind: String {
         case stopped, crashed, paused, unreachable, alarm, backup, snapshot
-        case started, leader, membership, maintenance, settings
+        case started, leader, membership, maintenance, settings, clock
     }
 
     /// In milliseconds since 1970, by the clock of the member that has recorded it.
@@ -64,8 +64,33 @@ package struct EventLog: FieldMessage {
     /// Only in the member's file: the kernel's boot ID, and how the member has stopped; empty while it runs.
     package var boot = ""
     package var stopReason = ""
+    /// The time of the host's boot, from which the times since then are counted; 0 from release 0.11.0.
+    package var bootTime: Int64 = 0
+    /// How many events started before that boot; the last of them is the outage, which ended after it.
+    package var earlierCount: Int64 = 0
+    /// Only in a report: the milliseconds since the boot.
+    package var uptime: Int64 = 0
 
     package static var empty: Self { Self() }
+
+    /// Dates the times since the boot by another clock, which keeps their order and distances.
+    ///
+    /// Earlier times stay, because a clock is often wrong only from a boot until it is synchronized.
+    package mutating func move(toBootTime time: Int64) {
+        let step = time - bootTime
+        for index in events.indices {
+            if index >= earlierCount { events[index].start += step }
+            if index + 1 >= earlierCount, !events[index].isOngoing { events[index].end += step }
+        }
+        if earlierCount == 0, omittedThrough != 0 { omittedThrough += step }
+        bootTime = time
+    }
+
+    /// Dates a reported log by the reader's clock, unless the transit can explain the difference.
+    package mutating func adjust(receivedAt now: Int64) {
+        guard bootTime != 0, abs(now - uptime - bootTime) > 3000 else { return }
+        move(toBootTime: now - uptime)
+    }
 
     /// Drops the oldest events that have ended, until at most `count` are left.
     package mutating func keep(_ count: Int) {
@@ -74,6 +99,7 @@ package struct EventLog: FieldMessage {
         events = events.filter { event in
             guard surplus > 0, !event.isOngoing else { return true }
             (surplus, omittedThrough) = (surplus - 1, max(omittedThrough, event.start))
+            earlierCount = max(0, earlierCount - 1)
             return false
         }
     }
@@ -84,5 +110,12 @@ package struct EventLog: FieldMessage {
         try fields.field(2, &omittedThrough)
         try fields.field(3, &boot)
         try fields.field(4, &stopReason)
+        try fields.field(5, &bootTime)
+        try fields.field(6, &earlierCount)
+        try fields.field(7, &uptime)
+        // Masked like the times of an event. Field 15 is the padding of the member's file.
+        let mask: Int64 = 1 << 48 - 1
+        (omittedThrough, bootTime) = (omittedThrough & mask, bootTime & mask)
+        (earlierCount, uptime) = (earlierCount & mask, uptime & mask)
     }
 }

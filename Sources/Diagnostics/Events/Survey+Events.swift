@@ -33,7 +33,12 @@ extension Survey {
     /// The events of all reporting members, the oldest first.
     package var events: [ClusterEvent] {
         let all = reporting.flatMap { name, report in
-            (report.events?.events ?? []).map { ClusterEvent(event: $0, witnesses: [name]) }
+            (report.events?.events ?? []).map { recorded in
+                var event = recorded
+                // An outage ends before it starts if the host has booted with its clock behind.
+                if !event.isOngoing { event.start = min(event.start, event.end) }
+                return ClusterEvent(event: event, witnesses: [name])
+            }
         }
         var merged: [ClusterEvent] = []
         var latest: [[String]: Int] = [:]

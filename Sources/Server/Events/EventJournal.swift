@@ -1,16 +1,15 @@
 // EventJournal.swift: keeps a member's recent events in memory and in a file, for `martlet events`.
-// Belongs here: the threads, the file, and events of the process itself. Never here: what else counts as an event
-// (EventSources.swift).
+// Belongs here: the threads, the clock, and events of the process itself. Never here: what else counts as an event
+// (EventSources.swift), the file's format (EventFile.swift).
 // No error in the file stops a member. Its modification time is renewed while the member runs, so that the next start
-// can date a crash or a power failure.
+// can date a crash or a power failure. Every time is `EventLog.bootTime` plus the boot clock, which never steps.
 
 internal import Diagnostics
 internal import Etcd
-internal import Glibc
+internal import Formatting
 internal import Logging
 internal import Machine
 internal import Member
-internal import Offline
 internal import Storage
 internal import Synchronization
 
@@ -23,39 +22,45 @@ final class EventJournal: Sendable {
     static let eventsMax = 1000
     /// How many events an ordinary report has.
     private static let reportedMax = 60
-    private static let fileBytesMax = 1 << 20
     private static let tickNanoseconds: UInt64 = 1_000_000_000
     private static let pauseMillisecondsMin: Int64 = 2500
+    private static let stepMillisecondsMin: Int64 = 1000
 
     let name: String
-    private let path: String
-    private let disk: any Disk
+    /// Copied by the one thread that saves.
+    private let file: EventFile
     private let warning: RateLimitedWarning
     private let state = Mutex(State())
     private let stopping = StopSignal()
     private let ended = StopSignal()
 
-    private static var now: Int64 { WallClock.nanosecondsSince1970 / 1_000_000 }
-
     init(of name: String, in directory: DataDirectory, logger: Logger) {
-        (self.name, path, disk) = (name, "\(directory.path)/\(FileName.events)", directory.disk)
+        (self.name, file) = (name, EventFile(in: directory))
         warning = RateLimitedWarning(logger, seconds: 3600)
         state.withLock { $0.log = resumed() }
+    }
+
+    /// When the host booted, by the wall clock; it changes only when that clock steps.
+    private static var bootTime: Int64 {
+        while true {
+            let (before, wall) = (BootClock.milliseconds, WallClock.nanosecondsSince1970)
+            // A pause between the two readings would look like a step.
+            if BootClock.milliseconds - before < 100 { return max(1, wall / 1_000_000 - before) }
+        }
     }
 
     /// The events in the file, and one for the time since the member last ran.
     private func resumed() -> EventLog {
         let boot = ProcessStatistics.text(of: "/proc/sys/kernel/random/boot_id")
-        var (status, log, now) = (stat(), EventLog.empty, Self.now)
-        if stat(path, &status) == 0,
-            case .success(let bytes) = Result(catching: {
-                try InputFile.contents(of: path, bytesMax: Self.fileBytesMax)
-            })
+        var (log, last) = file.load()
+        // Release 0.11.0 saves no boot time, and a container may have another boot clock than its predecessor.
+        if boot.isEmpty || log.boot != boot || log.bootTime == 0
+            || last > log.bootTime + BootClock.milliseconds + Self.stepMillisecondsMin
         {
-            log = EventLog(valid: bytes) ?? .empty
+            log.bootTime = Self.bootTime
+            log.earlierCount = log.events.isEmpty ? 0 : Int64(log.events.count + 1)
         }
-        let last = min(
-            now, Int64(status.st_mtim.tv_sec * 1000 + status.st_mtim.tv_nsec / 1_000_000))
+        let now = log.bootTime + BootClock.milliseconds
         for index in log.events.indices where log.events[index].isOngoing {
             log.events[index].end = max(last, log.events[index].start)
         }
@@ -78,24 +83,44 @@ final class EventJournal: Sendable {
 
     /// Records a moment; it never waits for the disk.
     func add(_ kind: MemberEvent.Kind, of member: String? = nil, _ text: String) {
-        let now = Self.now
-        let event = MemberEvent(kind, of: member ?? name, text, start: now, end: now)
-        change { $0.events.append(event) }
+        change { log, now in
+            log.events.append(MemberEvent(kind, of: member ?? name, text, start: now, end: now))
+        }
     }
 
     func log(isComplete: Bool = false) -> EventLog {
-        var log = state.withLock { $0.log }
-        log.boot = ""
+        var log = state.withLock { state in
+            followClock(&state)
+            return state.log
+        }
+        (log.boot, log.uptime) = ("", BootClock.milliseconds)
         log.keep(isComplete ? Self.eventsMax : Self.reportedMax)
         return log
     }
 
-    private func change(_ body: (inout EventLog) -> Void) {
+    /// - Parameter body: gets the log and the present time.
+    private func change(_ body: (inout EventLog, Int64) -> Void) {
         state.withLock { state in
-            body(&state.log)
+            followClock(&state)
+            let now = state.log.bootTime + BootClock.milliseconds
+            body(&state.log, now)
             state.log.keep(Self.eventsMax)
             state.isSaved = false
         }
+    }
+
+    /// Moves the events along with a step of the wall clock, and records the step.
+    private func followClock(_ state: inout State) {
+        let bootTime = Self.bootTime
+        let step = bootTime - state.log.bootTime
+        guard abs(step) >= Self.stepMillisecondsMin else { return }
+        let length = Units.duration(seconds: Double(abs(step)) / 1000)
+        let text = "had its clock set \(step > 0 ? "forward" : "back") by \(length)"
+        let now = bootTime + BootClock.milliseconds
+        state.log.move(toBootTime: bootTime)
+        state.log.events.append(MemberEvent(.clock, of: name, text, start: now, end: now))
+        state.log.keep(Self.eventsMax)
+        state.isSaved = false
     }
 
     /// - Parameter conditions: returns the events that apply now, each with the milliseconds by which it was noticed
@@ -103,38 +128,39 @@ final class EventJournal: Sendable {
     func start(_ conditions: @escaping @Sendable () -> [MemberEvent]) {
         // The file has a thread of its own, because events must go on while the disk hangs.
         _ = SystemThread { [self] in
+            var (file, savedBootTime) = (self.file, state.withLock { $0.log.bootTime })
             repeat {
-                save()
+                save(to: &file, &savedBootTime)
             } while stopping.pause(
                 until: MonotonicClock.nanoseconds + 2 * Self.tickNanoseconds)
-            save()
+            save(to: &file, &savedBootTime)
             ended.trigger()
         }
         _ = SystemThread { [self] in
             var (ongoing, last) = ([MemberEvent](), BootClock.milliseconds)
             while stopping.pause(until: MonotonicClock.nanoseconds + Self.tickNanoseconds) {
-                let (now, gap) = (Self.now, BootClock.milliseconds - last)
+                let gap = BootClock.milliseconds - last
                 last += gap
                 if gap >= Self.pauseMillisecondsMin {
                     let text = "did not run: its process or its host was paused"
-                    change {
-                        $0.events.append(
+                    change { log, now in
+                        log.events.append(
                             MemberEvent(.paused, of: name, text, start: now - gap + 500, end: now))
                     }
                     // What it has missed meanwhile is no fault of its peers.
                     continue
                 }
-                update(&ongoing, to: conditions(), now: now)
+                update(&ongoing, to: conditions())
             }
         }
     }
 
-    private func update(_ ongoing: inout [MemberEvent], to present: [MemberEvent], now: Int64) {
+    private func update(_ ongoing: inout [MemberEvent], to present: [MemberEvent]) {
         let finished = ongoing.filter { !present.contains(where: $0.isLike) }
         let begun = present.filter { !ongoing.contains(where: $0.isLike) }
         guard !finished.isEmpty || !begun.isEmpty else { return }
         ongoing = present
-        change { log in
+        change { log, now in
             for (index, event) in log.events.enumerated()
             where event.isOngoing && finished.contains(where: event.isLike) {
                 log.events[index].end = max(now, event.start + 1)
@@ -145,21 +171,28 @@ final class EventJournal: Sendable {
         }
     }
 
-    private func save() {
-        let unsaved = state.withLock { exchange(&$0.isSaved, with: true) ? nil : $0.log }
+    /// - Parameter savedBootTime: the one in the file, to which the file's modification time must be relative.
+    private func save(to file: inout EventFile, _ savedBootTime: inout Int64) {
+        let unsaved: EventLog? = state.withLock { state in
+            followClock(&state)
+            return exchange(&state.isSaved, with: true) ? nil : state.log
+        }
         do throws(DiskError) {
-            if let unsaved { try disk.replace(path, with: unsaved.encoded()) }
+            if let unsaved {
+                try file.save(unsaved)
+                savedBootTime = unsaved.bootTime
+            }
         } catch {
             state.withLock { $0.isSaved = false }
             warning.log(
                 "cannot save the recent events", ["error": "\(error)"], at: MonotonicClock.now)
         }
-        utimes(path, nil)
+        file.touch(savedBootTime + BootClock.milliseconds)
     }
 
     /// Records why the member stops; it gives up on a disk that does not respond.
     func stop(because reason: String) {
-        change { $0.stopReason = reason }
+        change { log, _ in log.stopReason = reason }
         stopping.trigger()
         _ = ended.pause(until: MonotonicClock.nanoseconds + Self.tickNanoseconds)
     }
