@@ -110,6 +110,39 @@ def test_leases(fresh):
     assert scrape["etcd_debugging_lease_ttl_total_count"] == 2
 
 
+def alarms(server):
+    return {name: value for name, value in Scrape(server).samples.items() if "server_alarms" in name}
+
+
+@pytest.mark.newer("3.6")
+def test_alarms_appear_with_their_member_and_stay_as_zero(fresh):
+    server, client = fresh
+    own = client.status().header.member_id
+    space = f'etcd_debugging_server_alarms{{alarm_type="NOSPACE",server_id="{own:x}"}}'
+    corrupt = 'etcd_debugging_server_alarms{alarm_type="CORRUPT",server_id="abc"}'
+    assert alarms(server) == {}
+    client.alarm("ACTIVATE", own, "NOSPACE")
+    client.alarm("ACTIVATE", 0xABC, "CORRUPT")
+    assert alarms(server) == {space: 1, corrupt: 1}
+    client.alarm("DEACTIVATE", 0xABC, "CORRUPT")
+    assert alarms(server) == {space: 1, corrupt: 0}
+    if not is_etcd():
+        server.restart()
+        assert alarms(server) == {space: 1}
+        client.wait_ready(20)
+    client.alarm("DEACTIVATE", own, "NOSPACE")
+    assert alarms(server)[space] == 0
+
+
+@pytest.mark.newer("3.6")
+def test_the_last_result_of_a_health_check(fresh):
+    server, client = fresh
+    for action, value in (("GET", 1), ("ACTIVATE", 0), ("DEACTIVATE", 1)):
+        client.alarm(action, client.status().header.member_id, "CORRUPT")
+        requests.get(server.url + "/readyz/data_corruption", timeout=20)
+        assert Scrape(server)['etcd_server_healthcheck{name="data_corruption",type="readyz"}'] == value
+
+
 def test_maintenance_is_timed(fresh):
     server, client = fresh
     for number in range(20):

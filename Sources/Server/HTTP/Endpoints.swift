@@ -142,6 +142,7 @@ final class Endpoints: HTTPHandler {
             }
             metrics.v2?.noteExpired(router)
             metrics.quotas.refresh()
+            metrics.server.refreshAlarms(router.context)
             return KeyCount(router: router, metrics: metrics.mvcc).refresh { [metrics] in
                 let type = ("content-type", Metrics.contentType)
                 respond(HTTPResponse(status: 200, headers: [type], body: metrics.exposition()))
@@ -278,11 +279,13 @@ final class Endpoints: HTTPHandler {
             checks.removeAll { excluded.contains($0) }
             let isVerbose = request.query.contains { $0.0 == "verbose" }
             runChecks(checks[...], of: probe, results: []) { [metrics] results in
+                let type = String(probe.path.dropFirst())
                 for result in results {
                     metrics.server.healthChecks.counter([
-                        result.name, result.error == nil ? "success" : "error",
-                        String(probe.path.dropFirst()),
+                        result.name, result.error == nil ? "success" : "error", type,
                     ]).increment()
+                    metrics.server.lastHealthChecks.set(
+                        [result.name, type], to: result.error == nil)
                 }
                 respond(Endpoints.probeResponse(results, isVerbose: isVerbose))
             }

@@ -156,6 +156,8 @@ final class ServerMetrics: Sendable {
     let clientRequests = LabeledCounter(["client_api_version", "type"])
     /// Checks run for /livez and /readyz, by outcome.
     let healthChecks = LabeledCounter(["name", "status", "type"])
+    let lastHealthChecks = LabeledGauge(["name", "type"])
+    let alarms = LabeledGauge(["alarm_type", "server_id"])
     let learnerPromotions: Counter
     let failedLogins: Counter
     let isServing: Gauge
@@ -213,6 +215,12 @@ final class ServerMetrics: Sendable {
             clientRequests)
         registry.add(
             "etcd_server_healthchecks_total", "Checks made for /livez and /readyz.", healthChecks)
+        registry.add(
+            "etcd_server_healthcheck", "1 if a check for /livez or /readyz last succeeded.",
+            lastHealthChecks)
+        registry.add(
+            "etcd_debugging_server_alarms", "1 while a member has an alarm, and 0 afterward.",
+            alarms)
     }
 
     func applySeconds(_ operation: ApplyOperation, success: Bool) -> Histogram {

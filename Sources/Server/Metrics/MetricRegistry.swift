@@ -140,6 +140,12 @@ struct MetricRegistry {
         add(family)
     }
 
+    mutating func add(_ name: String, _ help: String, _ gauges: LabeledGauge) {
+        var family = MetricFamily(name: name, help: help, kind: .gauge, series: [])
+        family.dynamic = { gauges.series }
+        add(family)
+    }
+
     /// Adds an info metric: a gauge that is always 1 and carries its information in a label.
     mutating func info(_ name: String, _ help: String, label: String, value: String) {
         let labels = MetricLabels([(label, value)])
