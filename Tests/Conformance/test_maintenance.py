@@ -12,7 +12,7 @@ from random import randbytes
 import pytest
 
 from client import (COMPACTED, CORRUPT, Client, FROM_KEY, FUTURE, NO_SPACE, compare, op_delete,
-                    op_put, op_range, prefix_end, rejected)
+                    op_put, op_range, op_txn, prefix_end, rejected)
 from hash_kv import crc32c, hash_of, record
 from schema import pb
 from server import DEFAULT_QUOTA, is_etcd
@@ -169,6 +169,12 @@ def test_T14_a_txn_with_a_put_in_either_list_is_refused(no_space, request_of):
     with rejected(*NO_SPACE):
         no_space.txn(**request_of)
     assert no_space.get(b"k").value == b"v"
+
+
+@pytest.mark.newer("3.7")
+def test_T14_a_nested_put_is_refused(no_space):
+    with rejected(*NO_SPACE):
+        no_space.txn(success=[op_txn(success=[op_put(b"x")])])
 
 
 def test_T14_D4_reads_and_deletes_pass(no_space):

@@ -23,7 +23,7 @@ from client import Client
 from cluster import Cluster, wait_until
 from launch.certs import Authority, Pair
 from secured import Secured
-from server import HOST, Server, ServerFailed, is_etcd
+from server import HOST, Server, ServerFailed, free_port, is_etcd
 
 HOSTS = [HOST, "localhost"]
 
@@ -107,6 +107,16 @@ def test_a_revoked_client_is_refused(ours, pairs, tmp_path):
         assert server.lets_in(pairs["good"], ours)
         assert server.keeps_out(pairs["bad"], ours)
         server.check_alive()
+
+
+@pytest.mark.newer("3.7")
+def test_a_revoked_client_is_refused_on_a_port_for_grpc_only(ours, pairs, tmp_path):
+    """etcd admitted it before 3.6.13 (GHSA-3wh4-j44w-pg92)."""
+    crl = shutil.copy(ours.revoke(pairs["bad"]), tmp_path / "list.pem")
+    with Secured(tmp_path, f"--client-crl-file={crl}", f"--listen-client-http-urls=https://{HOST}:{free_port()}",
+                 ca=ours, pair=pairs["server"]) as server:
+        assert server.lets_in(pairs["good"], ours)
+        assert server.keeps_out(pairs["bad"], ours)
 
 
 @pytest.mark.martlet
