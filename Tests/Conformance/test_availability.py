@@ -6,9 +6,11 @@ Never here: time limits, or the comparison with etcd, which need an idle host.
 
 from __future__ import annotations
 
+import json
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -17,6 +19,7 @@ from availability.cell import prepare
 from availability.events import Event, Record
 from availability.faults import run
 from availability.measures import MEMBERS, SICK, Measures, Run, measure
+from availability.report import comparable, judge
 from availability.rig import Rig
 from availability.standby.side import Seen
 from availability.verdict import broken_promises, regressions, standby_regressions, verdict_of
@@ -78,7 +81,8 @@ def test_every_member_serves_although_a_link_of_the_leader_is_cut(rig: Rig) -> N
 
 def measured(*more: Event, **failing: range) -> Measures:
     """A fault of 30 s with one event per second and source. Each keyword has the seconds in which a source fails."""
-    sources = ["go", "go watch", "single", "status quorum", "status tolerance", f"{SICK} livez"]
+    sources = ["go", "go watch", "single", "kubeadm", "kubeadm livez", "status quorum", "status tolerance"]
+    sources += [f"{SICK} livez"]
     sources += [f"{member} {probe}" for member in MEMBERS for probe in ("put", "readyz", "health")]
     record = Record()
     record.events += more
@@ -95,6 +99,8 @@ STOPPED = dict.fromkeys(("n0_put", "n0_readyz", "n0_health", "status_tolerance")
 @pytest.mark.parametrize(("failing", "expected"), [
     ({"go": range(3, 9)}, []),
     ({"go": range(3, 11)}, ["go: 2 failures over 5 s after the member stopped serving"]),
+    ({"go_watch": range(3, 13)}, []),
+    ({"go_watch": range(3, 15)}, ["go: the watch was stale for 12 s"]),
     ({"n0_readyz": range(14, 30)}, []),
     ({"n0_readyz": range(15, 30)}, ["readyz contradicted the clients for 11 s"]),
     ({"n1_health": range(12)}, ["health contradicted the clients for 11 s"]),
@@ -102,25 +108,63 @@ STOPPED = dict.fromkeys(("n0_put", "n0_readyz", "n0_health", "status_tolerance")
     ({"status_quorum": range(12)}, ["status contradicted the clients for 11 s"]),
 ])
 def test_the_verdict_names_a_broken_promise(failing: dict[str, range], expected: list[str]) -> None:
-    assert list(broken_promises(measured(**STOPPED | failing), is_knowable=True)) == expected
+    assert list(broken_promises(measured(**STOPPED | failing), grace_seconds=5)) == expected
 
 
 def test_the_verdict_names_each_measure_that_is_worse_than_on_etcd() -> None:
     bad = measured(Event("go lease", 20, 20), go=range(3, 13), go_watch=range(3, 60), single=range(3, 50),
-                   n0_livez=range(3, 9))
-    assert list(regressions(bad, bad)) == list(regressions(measured(), bad)) == []
-    assert list(regressions(bad, measured())) == [
-        "livez: seconds of failure: 5, against etcd's 0", "one endpoint: seconds of outage: 23, against etcd's 1",
-        "one endpoint: seconds to recover: 20, against etcd's 0", "go: failed requests: 10, against etcd's 0",
-        "go: seconds of outage: 11, against etcd's 1", "go: seconds of a stale watch: 27, against etcd's 0",
-        "go: lost leases: 1, against etcd's 0"]
-    assert "go: the lease was lost" in broken_promises(bad, is_knowable=True)
-    assert list(broken_promises(bad, is_knowable=False)) == []
+                   n0_livez=range(3, 9), kubeadm=range(3, 9), kubeadm_livez=range(3, 14))
+    assert list(regressions(bad, bad, "on etcd")) == list(regressions(measured(), bad, "on etcd")) == []
+    assert list(regressions(bad, measured(), "on etcd")) == [f"{finding} on etcd" for finding in (
+        "livez: seconds of failure: 5, against 0", "one endpoint: failed requests: 23, against 0",
+        "one endpoint: seconds of outage: 23, against 1", "one endpoint: seconds to recover: 20, against 0",
+        "kubeadm: failed writes: 6, against 0", "kubeadm: consecutive failures of /livez: 2, against 0",
+        "go: failed requests: 10, against 0", "go: seconds of outage: 11, against 1",
+        "go: seconds of a stale watch: 27, against 0", "go: lost leases: 1, against 0")]
+    assert "go: the lease was lost" in broken_promises(bad, grace_seconds=5)
+    assert list(broken_promises(bad, grace_seconds=None)) == []
+
+
+@pytest.mark.parametrize(("seconds", "expected"), [
+    (range(0), 0), (range(3, 13), 1), (range(3, 14), 2), (range(3, 24, 10), 3), (range(3, 24, 20), 1)])
+def test_failed_probes_are_counted_in_the_kubelets_worst_phase(seconds: range, expected: int) -> None:
+    assert measured(kubeadm_livez=seconds).kubeadm.failed_probes == expected
+
+
+def test_a_cell_fails_if_the_default_is_worse_than_either_other_store() -> None:
+    good, bad = measured(), measured(kubeadm=range(3, 13))
+
+    def judged(etcd: Measures | str, martlet: Measures, unprotected: Measures | str) -> tuple[str, list[str]]:
+        return judge("stall-8s.follower", {"etcd": etcd, "martlet": martlet, "open": unprotected})
+    assert judged(bad, good, bad) == judged(bad, bad, bad) == ("pass", [])
+    assert judged(good, bad, bad) == ("FAIL", ["kubeadm: failed writes: 10, against 0 on etcd"])
+    assert judged(bad, bad, good) == (
+        "FAIL", ["kubeadm: failed writes: 10, against 0 with --martlet-close-when-sick=false"])
+    assert judged(good, replace(bad, episodes=2), good) == ("pass", [])
+    assert judged(good, good, "no result") == ("not run", ["not run on open: no result"])
+    assert judged("no result", bad, good)[0] == "FAIL"
+
+
+@pytest.mark.parametrize(("cell", "until", "expected"), [
+    ("full-disk.follower", 9, "pass"), ("full-disk.follower", 10, "FAIL"),
+    ("hung-disk.leader", 14, "pass"), ("hung-disk.leader", 15, "FAIL"), ("starved-cpu.follower", 30, "pass")])
+def test_a_faulty_disk_requires_a_gain_over_the_other_stores(cell: str, until: int, expected: str) -> None:
+    same = measured(**STOPPED, go=range(3, until))
+    assert judge(cell, dict.fromkeys(("etcd", "martlet", "open"), same))[0] == expected
+
+
+def test_a_kept_result_for_another_load_is_not_compared(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("availability.report.load", lambda _: measured())
+    for store, seconds in {"etcd": 180, "martlet": 60, "open": 60}.items():
+        (folder := tmp_path / store / "stall-2s.leader").mkdir(parents=True)
+        (folder / "inputs.json").write_text(json.dumps({"load": {"seconds": seconds}}))
+    assert judge("stall-2s.leader", comparable(tmp_path, "stall-2s.leader")) == (
+        "not run", ["not run on etcd: its result is for another load, {'seconds': 180}"])
 
 
 def test_a_known_limit_excuses_only_its_finding_in_its_cell() -> None:
     def verdict(cell: str, **failing: range) -> str:
-        return verdict_of(cell, list(regressions(measured(**failing), measured())))
+        return verdict_of(cell, list(regressions(measured(**failing), measured(), "on etcd")))
     assert verdict("starved-cpu.leader") == "pass"
     assert verdict("starved-cpu.leader", n0_livez=range(3, 27)) == "known limit"
     assert verdict("starved-cpu.leader", n0_livez=range(3, 27), go=range(3, 13)) == "FAIL"

@@ -25,7 +25,7 @@ const interval = 200 * time.Millisecond
 var (
 	endpoints = flag.String("endpoints", "", "client URLs, the sick member's first")
 	name      = flag.String("name", "go", "name of the lock, and prefix of the ConfigMaps")
-	isLocal   = flag.Bool("local", false, "run only the client with one endpoint, on the member's host")
+	isLocal   = flag.Bool("local", false, "run only the clients with one endpoint, on the member's host")
 	apiServer = flag.String("api-server", "", "URL of kube-apiserver, if there is one")
 	ca        = flag.String("cacert", "", "CA of the servers")
 	cert      = flag.String("cert", "", "client certificate")
@@ -53,8 +53,8 @@ func emit(source string, start time.Time, revision int64, err error) {
 }
 
 // load sends requests at a fixed rate, so that one that hangs does not hide the next ones.
-func load(source string, request func(context.Context, int) (int64, error)) {
-	ticks := time.Tick(interval)
+func load(source string, period time.Duration, request func(context.Context, int) (int64, error)) {
+	ticks := time.Tick(period)
 	for number := 0; ; number++ {
 		<-ticks
 		go func(number int) {
@@ -68,7 +68,7 @@ func load(source string, request func(context.Context, int) (int64, error)) {
 }
 
 func putAndGet(source string, client *clientv3.Client) {
-	load(source, func(ctx context.Context, number int) (_ int64, err error) {
+	load(source, interval, func(ctx context.Context, number int) (_ int64, err error) {
 		if number%2 == 0 {
 			_, err = client.Put(ctx, "/"+source, fmt.Sprint(number))
 		} else {
@@ -98,8 +98,8 @@ type object struct {
 	}
 }
 
-func createConfigMaps(client *http.Client, url string) {
-	load("kube", func(ctx context.Context, number int) (int64, error) {
+func createConfigMaps(source string, client *http.Client, url string) {
+	load(source, interval, func(ctx context.Context, number int) (int64, error) {
 		body := strings.NewReader(fmt.Sprintf(`{"metadata":{"name":"%s-%d"}}`, *name, number))
 		request := must(http.NewRequestWithContext(ctx, "POST", url, body))
 		request.Header.Set("Content-Type", "application/json")
@@ -115,6 +115,21 @@ func createConfigMaps(client *http.Client, url string) {
 		var created object
 		err = json.NewDecoder(response.Body).Decode(&created)
 		return created.Metadata.ResourceVersion, err
+	})
+}
+
+// probeLiveness asks every second, so that measures.py can try each phase of a kubelet's longer period.
+func probeLiveness(client *http.Client, url string) {
+	load("kubeadm livez", time.Second, func(ctx context.Context, _ int) (int64, error) {
+		response, err := client.Do(must(http.NewRequestWithContext(ctx, "GET", url, nil)))
+		if err != nil {
+			return 0, err
+		}
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			return 0, fmt.Errorf("%s", response.Status)
+		}
+		return 0, nil
 	})
 }
 
@@ -143,17 +158,20 @@ func main() {
 	// The keepalive settings are kube-apiserver's.
 	config := clientv3.Config{Endpoints: urls[:1], TLS: must(files.ClientConfig()), Logger: zap.NewNop(),
 		DialKeepAliveTime: 30 * time.Second, DialKeepAliveTimeout: 10 * time.Second}
+	web := &http.Client{Transport: &http.Transport{TLSClientConfig: must(files.ClientConfig()), ForceAttemptHTTP2: true}}
+	configMaps := *apiServer + "/api/v1/namespaces/default/configmaps"
 	if *isLocal {
+		if *apiServer != "" {
+			go createConfigMaps("kubeadm", web, configMaps)
+			go probeLiveness(web, *apiServer+"/livez")
+		}
 		putAndGet("single", must(clientv3.New(config)))
 		return
 	}
 	go putAndGet("remote", must(clientv3.New(config)))
 	if *apiServer != "" {
-		web := &http.Client{Transport: &http.Transport{
-			TLSClientConfig: must(files.ClientConfig()), ForceAttemptHTTP2: true}}
-		url := *apiServer + "/api/v1/namespaces/default/configmaps"
-		go createConfigMaps(web, url)
-		go watchConfigMaps(web, url)
+		go createConfigMaps("kube", web, configMaps)
+		go watchConfigMaps(web, configMaps)
 	}
 
 	// The client gets the other endpoints only after its streams are open, so these are on the sick member.

@@ -25,6 +25,10 @@ from availability.rig import Rig
 from cluster import Member
 from server import binary, is_etcd
 
+# A member acts at once on what it knows, such as a full disk. Otherwise it first waits for a request's timeout of 7 s.
+AT_ONCE, AFTER_TIMEOUT = 5, 10
+MEGABYTES_MAX = 400  # Of the writes that exhaust what hides a faulty disk.
+
 
 def run(*command: object) -> str:
     done = subprocess.run([str(word) for word in command], capture_output=True, text=True)
@@ -35,8 +39,10 @@ def run(*command: object) -> str:
 class Fault:
     """The methods are called in this order, all by the thread that starts the members."""
 
-    # The sick member can know that it does not serve while a peer does, so its clients must be spared.
-    is_knowable = False
+    roles: tuple[str, ...] = ("leader", "follower")
+    # How long after the sick member has stopped serving its clients may still suffer. None promises nothing: the member
+    # cannot know that a peer serves, or stays open by design.
+    grace_seconds: float | None = None
 
     def __init__(self, rig: Rig, on_leader: bool) -> None:
         self.rig, self.sick, self.on_leader = rig, rig.sick, on_leader
@@ -52,6 +58,16 @@ class Fault:
 
     def begin(self) -> None:
         """Returns once nothing hides the fault any longer."""
+
+    def last(self, seconds: float) -> int:
+        """Returns after that time, with the number of episodes."""
+        due = time.time() + seconds
+
+        def is_over() -> bool:
+            self.sustain()
+            return time.time() >= due
+        self.rig.wait(is_over, "the fault has lasted", 2 * seconds)
+        return 1
 
     def sustain(self) -> None:
         """Is called many times per second while the fault lasts."""
@@ -71,8 +87,7 @@ class Fault:
 class FullDisk(Fault):
     """The file system shrinks to its contents, also after the member has freed some space."""
 
-    is_knowable = True
-    MEGABYTES_MAX = 400
+    grace_seconds = AT_ONCE
 
     def start_members(self) -> None:
         self.sick.data_dir.mkdir()
@@ -83,7 +98,7 @@ class FullDisk(Fault):
     def begin(self) -> None:
         def is_enough(megabytes: int) -> bool:
             self.sustain()
-            return megabytes >= self.MEGABYTES_MAX or self.rig.record.fails(f"{self.sick.name} put", count=3)
+            return megabytes >= MEGABYTES_MAX or self.rig.record.fails(f"{self.sick.name} put", count=3)
         self.megabytes = self.rig.write_until(is_enough)
 
     def sustain(self) -> None:
@@ -98,7 +113,7 @@ class FullDisk(Fault):
     def prove(self) -> str:
         logged = re.search("no space left|disk is full|disk full", self.sick.whole_log(), re.IGNORECASE)
         assert logged, "the member logged no full disk"
-        assert self.megabytes < self.MEGABYTES_MAX, f"the member still served after {self.megabytes} MiB"
+        assert self.megabytes < MEGABYTES_MAX, f"the member still served after {self.megabytes} MiB"
         return f"it logged '{logged[0]}', and failed within {self.megabytes} MiB"
 
     def end(self) -> None:
@@ -120,7 +135,7 @@ def intercept(member: Member, calls: str) -> memoryview:
 class Intercepted(Fault):
     """Sets one field of the control file of intercept.c."""
 
-    FIELDS = ("affected_calls", "sync_milliseconds", "is_hung", "is_read_only", "clock_seconds")
+    FIELDS = ("affected_calls", "sync_milliseconds", "is_hung", "is_read_only", "clock_seconds", "is_sync_stalled")
     calls, field, value = "disk", "", 1
 
     def start_members(self) -> None:
@@ -139,24 +154,30 @@ class Intercepted(Fault):
 
 
 class SlowDisk(Intercepted):
-    is_knowable, field, value = True, "sync_milliseconds", 1000
+    grace_seconds, field, value = AT_ONCE, "sync_milliseconds", 1000
 
 
 class HungDisk(Intercepted):
-    is_knowable, field = True, "is_hung"
+    """A follower applies entries in memory while its disk hangs, so large values are written until it fails."""
+
+    grace_seconds, field = AFTER_TIMEOUT, "is_hung"
 
     def begin(self) -> None:
         super().begin()
-        # A follower can serve from memory for a while.
-        self.rig.wait(lambda: self.rig.record.fails(f"{self.sick.name} put"), "the member stops serving", 90)
+        self.megabytes = self.rig.write_until(
+            lambda megabytes: megabytes >= MEGABYTES_MAX or self.rig.record.fails(f"{self.sick.name} put"))
+
+    def prove(self) -> str:
+        assert self.megabytes < MEGABYTES_MAX, f"the member still served after {self.megabytes} MiB"
+        return f"{super().prove()}, and it failed within {self.megabytes} MiB"
 
 
 class ReadOnlyDisk(Intercepted):
-    is_knowable, field = True, "is_read_only"
+    grace_seconds, field = AT_ONCE, "is_read_only"
 
 
 class SteppedClock(Intercepted):
-    is_knowable, calls, field, value = True, "clock", "clock_seconds", 3600
+    grace_seconds, calls, field, value = AT_ONCE, "clock", "clock_seconds", 3600
 
     def prove(self) -> str:
         # Both stores log a requested compaction, with the time.
@@ -172,7 +193,7 @@ class SteppedClock(Intercepted):
 class CorruptPages(Fault):
     """Overwrites the pages of some keys under the running member, and reads these keys every second."""
 
-    is_knowable = True
+    grace_seconds = AT_ONCE
     GARBAGE = b"\xa5" * 4096
 
     def start_members(self) -> None:
@@ -234,7 +255,7 @@ class Partition(Fault):
 class CutLink(Partition):
     """The observed member is always a follower, because that end suffers if the other one leads."""
 
-    is_knowable, cuts = True, ((0, 1), (1, 0))
+    grace_seconds, cuts = AT_ONCE, ((0, 1), (1, 0))
 
     def leader(self) -> Member:
         return self.rig.other if self.on_leader else self.rig.healthy
@@ -253,7 +274,7 @@ class Isolated(Partition):
 
 
 class IsolatedClosing(Isolated):
-    is_knowable = True
+    grace_seconds = AT_ONCE
     FLAG = "--martlet-close-when-isolated"
 
     def start_members(self) -> None:
@@ -316,7 +337,7 @@ class CrashLoop(Fault):
 class Snapshot(Fault):
     """A follower misses 150 MiB, and gets a snapshot over a slow link. It or its leader is observed."""
 
-    is_knowable = True
+    grace_seconds = AFTER_TIMEOUT
 
     def start_members(self) -> None:
         flags = ["--martlet-log-retention-bytes=0"]

@@ -15,6 +15,7 @@ import urllib3
 
 from availability.events import DEADLINE_SECONDS, LEASE_SECONDS, WATCHED_PREFIX, Event
 from availability.rig import Rig
+from cluster import Member
 from launch.certs import ClusterCertificates
 from launch.flags import api_server_flags
 from server import HOST, free_port
@@ -22,17 +23,20 @@ from status import flags_of
 
 
 def api_server_command(kube_bin: Path, pairs: ClusterCertificates, endpoints: str, port: int,
-                       advertised: str | None = None) -> list[str]:
+                       advertised: str | None = None, host: str = HOST) -> list[str]:
     return ["nice", "-n", "5", str(kube_bin / "kube-apiserver"),
-            *api_server_flags(endpoints, port, pairs.ca, pairs.server, pairs.client, advertised=advertised),
+            *api_server_flags(endpoints, port, pairs.ca, pairs.server, pairs.client, host=host,
+                              advertised=advertised),
             f"--client-ca-file={pairs.ca}", "--enable-priority-and-fairness=false"]
 
 
-def start_api_server(rig: Rig, kube_bin: Path, endpoints: str) -> str:
-    """Returns its URL once it is ready."""
+def start_api_server(rig: Rig, kube_bin: Path, endpoints: str, beside: Member | None = None) -> str:
+    """Returns its URL once it is ready. With `beside`, it runs in that member's network namespace."""
+    host, launcher = (beside.host, rig.network.launcher(beside.number)) if beside else (HOST, [])
     port = free_port()
-    rig.launch(f"kube-apiserver-{port}", api_server_command(kube_bin, rig.certificates, endpoints, port))
-    url = f"https://{HOST}:{port}"
+    rig.launch(f"kube-apiserver-{port}",
+               launcher + api_server_command(kube_bin, rig.certificates, endpoints, port, host=host))
+    url = f"https://{host}:{port}"
     pool = urllib3.PoolManager(ssl_context=rig.tls, retries=False, timeout=DEADLINE_SECONDS)
 
     def is_ready() -> bool:
@@ -45,7 +49,7 @@ def start_api_server(rig: Rig, kube_bin: Path, endpoints: str) -> str:
     return url
 
 
-def start_go_clients(rig: Rig, program: Path, api_server: str) -> None:
+def start_go_clients(rig: Rig, program: Path, api_server: str, local_api_server: str) -> None:
     def read(output: IO[bytes]) -> None:
         for line in output:
             rig.record.events.append(Event(**json.loads(line)))
@@ -54,4 +58,5 @@ def start_go_clients(rig: Rig, program: Path, api_server: str) -> None:
     rig.in_background(partial(read, rig.launch("clients", [
         *command, f"--api-server={api_server}", f"--watch={WATCHED_PREFIX}", f"--ttl={LEASE_SECONDS}"])))
     rig.in_background(partial(read, rig.launch("local-client", [
-        *rig.network.launcher(rig.sick.number), *command, "--local", f"--endpoints={rig.local_url}"])))
+        *rig.network.launcher(rig.sick.number), *command, "--local", f"--endpoints={rig.local_url}",
+        f"--api-server={local_api_server}", "--name=kubeadm"])))

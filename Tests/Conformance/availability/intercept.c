@@ -27,7 +27,7 @@
 #endif
 
 static struct {
-    _Atomic int64_t affected_calls, sync_milliseconds, is_hung, is_read_only, clock_seconds;
+    _Atomic int64_t affected_calls, sync_milliseconds, is_hung, is_read_only, clock_seconds, is_sync_stalled;
 } *control;
 static int listener;
 
@@ -53,15 +53,22 @@ static void respond(struct seccomp_notif *call, long result, int flags) {
     free(call);
 }
 
+static int is_sync(struct seccomp_notif *call) {
+    return call->data.nr == SYS_fsync || call->data.nr == SYS_fdatasync;
+}
+
+static int is_blocked(struct seccomp_notif *call) {
+    return control->is_hung || (is_sync(call) && control->is_sync_stalled);
+}
+
 static void *delay(void *call) {
     usleep(control->sync_milliseconds * 1000);
-    while (control->is_hung) usleep(50000);
+    while (is_blocked(call)) usleep(50000);
     respond(call, 0, SECCOMP_USER_NOTIF_FLAG_CONTINUE);
     return NULL;
 }
 
 static void decide(struct seccomp_notif *call) {
-    int is_sync = call->data.nr == SYS_fsync || call->data.nr == SYS_fdatasync;
     if (control->clock_seconds) {
         struct timespec now;
         clock_gettime(CLOCK_TAI, &now);  // The filter applies to this process too, but not to this clock.
@@ -73,7 +80,7 @@ static void decide(struct seccomp_notif *call) {
         respond(call, is_time ? now.tv_sec : 0, 0);
     } else if (control->is_read_only) {
         respond(call, -EROFS, 0);
-    } else if (control->is_hung || (is_sync && control->sync_milliseconds)) {
+    } else if (is_blocked(call) || (is_sync(call) && control->sync_milliseconds)) {
         pthread_t thread;
         if (pthread_create(&thread, NULL, delay, call) || pthread_detach(thread)) errx(1, "no thread");
     } else {

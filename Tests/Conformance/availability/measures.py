@@ -15,7 +15,7 @@ from availability.events import DEADLINE_SECONDS, Event, Record
 MEMBERS = ("n0", "n1", "n2")
 SICK = MEMBERS[0]
 CLIENTS = ("kube", "go", "gateway")  # Those that have all endpoints.
-GRACE_SECONDS = 5
+KUBELET_PERIOD_SECONDS = 10  # Of the liveness probe that kubeadm gives an API server.
 RECOVERY_SECONDS = 45
 # Failures that are closer than this are one outage, even if other requests succeed between them.
 QUIET_SECONDS = 2
@@ -28,24 +28,38 @@ class Run:
     began: float
     ended: float
     proof: str
+    episodes: int = 1
 
 
 @dataclass(frozen=True)
 class ClientMeasures:
     requests: int
     failed: int
-    failed_late: int  # Of those sent over GRACE_SECONDS after the sick member stopped serving.
+    failed_after: list[float]  # For each failure, how long after the sick member stopped serving it was sent.
     outage: float
     watch_delay: float
     lost_lease: bool
 
 
 @dataclass(frozen=True)
+class KubeadmMeasures:
+    """Of the API server that has only the sick member."""
+
+    writes: int
+    failed: int
+    failed_probes: int  # The most consecutive failures of its /livez that a kubelet could have seen.
+
+
+@dataclass(frozen=True)
 class Measures:
+    episodes: int
     clients: dict[str, ClientMeasures]
+    kubeadm: KubeadmMeasures | None
     contradictions: dict[str, float]  # For each health check, the longest time for which it was wrong.
     not_live: float
     refusing: float  # As `not_live`, but without the probes that timed out.
+    single_requests: int
+    single_failed: int
     single_outage: float
     single_recovery: float
     remote_recovery: float  # As `single_recovery`, but from another host.
@@ -66,7 +80,7 @@ def measure(record: Record, run: Run) -> Measures:
             events = during(name)
             failed = [event for event in events if event.error]
             clients[name] = ClientMeasures(
-                len(events), len(failed), sum(event.start > stopped + GRACE_SECONDS for event in failed),
+                len(events), len(failed), [event.start - stopped for event in failed],
                 outage(events, run), watch_delay(events if name == "kube" else puts, record.of(f"{name} watch"), run),
                 bool(record.of(f"{name} lease")))
 
@@ -86,8 +100,21 @@ def measure(record: Record, run: Run) -> Measures:
     refusing = longest((event.start, bool(event.error) and event.end - event.start < DEADLINE_SECONDS / 2)
                        for event in during(f"{SICK} livez"))
     interval = mean(later.start - earlier.start for earlier, later in pairwise(during(f"{SICK} livez")))
-    return Measures(clients, contradictions, not_live, refusing, outage(during("single"), run),
-                    recovery(record, "single", run), recovery(record, "remote", run), interval)
+    single, writes = during("single"), during("kubeadm")
+    kubeadm = KubeadmMeasures(len(writes), failures(writes), failed_probes(during("kubeadm livez"))) if writes else None
+    return Measures(run.episodes, clients, kubeadm, contradictions, not_live, refusing, len(single), failures(single),
+                    outage(single, run), recovery(record, "single", run), recovery(record, "remote", run), interval)
+
+
+def failures(events: list[Event]) -> int:
+    return sum(bool(event.error) for event in events)
+
+
+def failed_probes(probes: list[Event]) -> int:
+    """The most consecutive failures among every tenth of these probes, which are a second apart, in any phase."""
+    phases = (probes[first::KUBELET_PERIOD_SECONDS] for first in range(KUBELET_PERIOD_SECONDS))
+    return max((len(list(group)) for phase in phases
+                for fails, group in groupby(phase, key=lambda event: bool(event.error)) if fails), default=0)
 
 
 def failure_periods(events: list[Event]) -> list[tuple[float, float]]:

@@ -9,12 +9,15 @@ import json
 from collections.abc import Callable
 from pathlib import Path
 
+from availability.cell import FAULTS
 from availability.events import Record
-from availability.faults import FAULTS
 from availability.measures import RECOVERY_SECONDS, Measures, Run, measure
 from availability.verdict import broken_promises, is_known, regressions, verdict_of
 
-STORES = ("etcd", "martlet")
+# The store "open" is Martlet with this flag.
+STORES = ("etcd", "martlet", "open")
+OPEN_FLAG = "--martlet-close-when-sick=false"
+REFERENCES = {"etcd": "on etcd", "open": f"with {OPEN_FLAG}"}
 OVERLOADED_INTERVAL_SECONDS = 1.15
 
 
@@ -33,6 +36,9 @@ COLUMNS: dict[str, Callable[[Measures], str]] = {
     "Lost leases": lambda m: str(sum(client.lost_lease for client in m.clients.values())),
     "Wrong health, s": lambda m: f"{max(m.contradictions.values()):.0f}",
     "Not live, s": lambda m: f"{m.not_live:.0f}",
+    "kubeadm: failed writes": lambda m: f"{m.kubeadm.failed}/{m.kubeadm.writes}" if m.kubeadm else "-",
+    "Failed /livez in a row": lambda m: str(m.kubeadm.failed_probes) if m.kubeadm else "-",
+    "One endpoint: failed": lambda m: f"{m.single_failed}/{m.single_requests}",
     "One endpoint: outage, s": lambda m: f"{m.single_outage:.0f}",
     "Recovery, s": lambda m: recovery_text(m.single_recovery),
     "Remote recovery, s": lambda m: recovery_text(m.remote_recovery),
@@ -46,36 +52,42 @@ def load(folder: Path) -> Measures | str:
     return (folder / "not-run").read_text() if (folder / "not-run").exists() else "there is no result"
 
 
-def judge(results: Path, cell: str, etcd: Measures | str, martlet: Measures | str) -> tuple[str, list[str]]:
-    """The verdict, and the reasons if it is not `pass`."""
-    gaps = [f"not run on {store}: {result}" for store, result in zip(STORES, (etcd, martlet), strict=True)
-            if isinstance(result, str)]
+def judge(cell: str, measures: dict[str, Measures | str]) -> tuple[str, list[str]]:
+    """The verdict, and the reasons if it is not `pass`. A store that has no measures has the reason instead."""
+    gaps = [f"not run on {store}: {result}" for store, result in measures.items() if isinstance(result, str)]
     failures: list[str] = []
-    if isinstance(martlet, Measures):
-        failures += broken_promises(martlet, FAULTS[cell.split(".")[0]].is_knowable)
-        if isinstance(etcd, Measures):
-            theirs, ours = (json.loads((results / store / cell / "inputs.json").read_text()) for store in STORES)
-            if ours["load"] == theirs["load"]:
-                failures += regressions(martlet, etcd)
-            else:
-                gaps.append("the stores ran with different --seconds or --kube-bin")
+    if isinstance(martlet := measures["martlet"], Measures):
+        failures += broken_promises(martlet, FAULTS[cell.split(".")[0]].grace_seconds)
+        for store, whose in REFERENCES.items():
+            if isinstance(reference := measures[store], Measures):
+                failures += regressions(martlet, reference, whose)
     verdict = verdict_of(cell, failures)
     reasons = [f"known limit: {failure}" if is_known(cell, failure) else failure for failure in failures]
     return "not run" if gaps and verdict != "FAIL" else verdict, reasons + gaps
 
 
+def comparable(results: Path, cell: str) -> dict[str, Measures | str]:
+    """The measures of each store, without those that had another load than Martlet's."""
+    measures = {store: load(results / store / cell) for store in STORES}
+    loads = {store: json.loads((results / store / cell / "inputs.json").read_text())["load"]
+             for store in STORES if isinstance(measures[store], Measures)}
+    return measures | {store: f"its result is for another load, {theirs}" for store, theirs in loads.items()
+                       if theirs != loads.get("martlet", theirs)}
+
+
 def report(results: Path, cells: list[str]) -> tuple[str, list[str]]:
     """The text, and the verdict of each cell."""
-    rows = [f"| etcd; Martlet | {' | '.join(COLUMNS)} | Verdict |", "|---" * (len(COLUMNS) + 2) + "|"]
+    rows = [f"| etcd; Martlet; open | {' | '.join(COLUMNS)} | Verdict |", "|---" * (len(COLUMNS) + 2) + "|"]
     notes, verdicts = [], []
     for cell in cells:
-        both = [load(results / store / cell) for store in STORES]
-        verdict, reasons = judge(results, cell, *both)
-        values = ["; ".join("-" if isinstance(m, str) else column(m) for m in both) for column in COLUMNS.values()]
+        measures = comparable(results, cell)
+        verdict, reasons = judge(cell, measures)
+        values = ["; ".join("-" if isinstance(m, str) else column(m) for m in measures.values())
+                  for column in COLUMNS.values()]
         rows.append(f"| {cell} | {' | '.join(values)} | {verdict} |")
         notes += [f"- {cell}: {reason}" for reason in reasons]
         notes += [f"- {cell}: the host was overloaded; probes of {store} were {m.probe_interval:.2f} s apart, not 1 s"
-                  for store, m in zip(STORES, both, strict=True)
+                  for store, m in measures.items()
                   if isinstance(m, Measures) and m.probe_interval > OVERLOADED_INTERVAL_SECONDS]
         verdicts.append(verdict)
     total = (f"{verdicts.count('pass')} passed, {verdicts.count('known limit')} with a known limit, "

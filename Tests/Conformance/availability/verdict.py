@@ -7,13 +7,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from availability.measures import GRACE_SECONDS, Measures
+from availability.measures import Measures
 from availability.standby.side import Seen
 
 CONTRADICTION_SECONDS = 10
+RESUME_SECONDS = 5  # For a watch to resume on another member.
 NOISE_FACTOR = 1.25
 NOISE_SECONDS = 3
-NOISE_REQUESTS = 5
+NOISE_REQUESTS = 5  # For each episode of a recurring fault.
+NOISE_PROBES = 1
 # Where etcd's recovery waits for a backoff of TCP or gRPC too, it is chance which store's comes first.
 BACKOFF_NOISE_SECONDS = 20
 # How much longer an outage may be through a standby. The second threshold bounds the known limit below.
@@ -45,33 +47,44 @@ def standby_regressions(direct: Seen, through: Seen) -> Iterator[str]:
         yield "a lease was lost"
 
 
-def broken_promises(martlet: Measures, is_knowable: bool) -> Iterator[str]:
+def broken_promises(martlet: Measures, grace_seconds: float | None) -> Iterator[str]:
+    """These need no reference, so they keep the gains over etcd, such as those for a full or hung disk."""
     for check, seconds in martlet.contradictions.items():
         if seconds > CONTRADICTION_SECONDS:
             yield f"{check} contradicted the clients for {seconds:.0f} s"
+    if grace_seconds is None:
+        return
     for name, client in martlet.clients.items():
-        if is_knowable and client.failed_late:
-            yield f"{name}: {client.failed_late} failures over {GRACE_SECONDS} s after the member stopped serving"
-        if is_knowable and client.lost_lease:
+        if late := sum(seconds > grace_seconds for seconds in client.failed_after):
+            yield f"{name}: {late} failures over {grace_seconds} s after the member stopped serving"
+        if client.watch_delay > grace_seconds + RESUME_SECONDS:
+            yield f"{name}: the watch was stale for {client.watch_delay:.0f} s"
+        if client.lost_lease:
             yield f"{name}: the lease was lost"
 
 
-def regressions(martlet: Measures, etcd: Measures) -> Iterator[str]:
-    """The measures in which Martlet is worse than etcd, beyond noise."""
-    backs_off = max(etcd.refusing, etcd.single_recovery) > NOISE_SECONDS
+def regressions(martlet: Measures, other: Measures, whose: str) -> Iterator[str]:
+    """The measures in which Martlet is worse than another column, beyond noise."""
+    backs_off = max(other.refusing, other.single_recovery) > NOISE_SECONDS
+    requests = NOISE_REQUESTS * martlet.episodes
     compared: list[tuple[str, float, float, float]] = [
-        ("livez: seconds of failure", martlet.not_live, etcd.not_live, NOISE_SECONDS),
-        ("one endpoint: seconds of outage", martlet.single_outage, etcd.single_outage, NOISE_SECONDS),
-        ("one endpoint: seconds to recover", martlet.single_recovery, etcd.single_recovery,
+        ("livez: seconds of failure", martlet.not_live, other.not_live, NOISE_SECONDS),
+        ("one endpoint: failed requests", martlet.single_failed, other.single_failed, requests),
+        ("one endpoint: seconds of outage", martlet.single_outage, other.single_outage, NOISE_SECONDS),
+        ("one endpoint: seconds to recover", martlet.single_recovery, other.single_recovery,
          BACKOFF_NOISE_SECONDS if backs_off else NOISE_SECONDS)]
+    if martlet.kubeadm and other.kubeadm:
+        compared += [("kubeadm: failed writes", martlet.kubeadm.failed, other.kubeadm.failed, requests),
+                     ("kubeadm: consecutive failures of /livez", martlet.kubeadm.failed_probes,
+                      other.kubeadm.failed_probes, NOISE_PROBES)]
     for name, ours in martlet.clients.items():
-        theirs = etcd.clients[name]
+        theirs = other.clients[name]
         # The API server's watch is on the sick member only by chance. The Go client's shows what happens if it is.
-        delay = max(theirs.watch_delay, etcd.clients["go"].watch_delay if name == "kube" else 0)
-        compared += [(f"{name}: failed requests", ours.failed, theirs.failed, NOISE_REQUESTS),
+        delay = max(theirs.watch_delay, other.clients["go"].watch_delay if name == "kube" else 0)
+        compared += [(f"{name}: failed requests", ours.failed, theirs.failed, requests),
                      (f"{name}: seconds of outage", ours.outage, theirs.outage, NOISE_SECONDS),
                      (f"{name}: seconds of a stale watch", ours.watch_delay, delay, NOISE_SECONDS),
                      (f"{name}: lost leases", ours.lost_lease, theirs.lost_lease, 0)]
     for what, value, reference, noise in compared:
         if value > reference * NOISE_FACTOR + noise:
-            yield f"{what}: {value:.0f}, against etcd's {reference:.0f}"
+            yield f"{what}: {value:.0f}, against {reference:.0f} {whose}"
