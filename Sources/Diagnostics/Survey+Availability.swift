@@ -73,6 +73,14 @@ extension Survey {
                 "\(member.name) has \(index == 0 ? "the newest data of those that responded: " : "")"
                 + "term \(report.lastTerm), index \(report.lastIndex), revision \(report.revision)."
         }
+        let unresponsive = voters.count {
+            missing.contains($0.name) && outage(of: $0).fault != .refused
+        }
+        if unresponsive >= quorum {
+            evidence.append(
+                "The other voters may still have a quorum, if only this side is cut off. Check on their hosts first."
+            )
+        }
         return Finding(
             .quorumLost, .critical, "The quorum is lost, so writes fail.", evidence: evidence,
             fix:
@@ -88,7 +96,7 @@ extension Survey {
         guard leader != nil,
             let awaited = voters.first(where: { $0.report?.awaitsSnapshot == true })
         else {
-            if leader?.report?.state == .noCommits {
+            if lacksCommits {
                 return Finding(
                     .quorumLost, .critical, "Too few voters persist writes, so writes fail.",
                     evidence: evidence, fix: enough + "Resolve the other findings.")
@@ -193,7 +201,7 @@ extension Survey {
             return Finding(
                 .hung, .degradation, "A thread of \(member.name) is stuck.",
                 evidence: [
-                    "It responds to this request, but its replica or a client loop does not."
+                    "It responds to this request, but its replica, a client loop or a disk reader does not."
                 ],
                 fix:
                     "Check its disk with \"dmesg\". If it does not recover, \(member.supervisor.restart(member.name))."

@@ -69,6 +69,8 @@ extension Survey {
 
     /// Learners whose votes would let the cluster tolerate more failures.
     private var idleLearners: Finding? {
+        // A promotion raises the quorum, which must not come to depend on the newcomer.
+        guard voters.allSatisfy(isWorking) else { return nil }
         // Require a report: a learner on an older release sends none, and may be connected without having any data.
         let ready = members.filter {
             $0.row.isLearner && $0.report?.has(.neverVotes) == false && isWorking($0)

@@ -36,20 +36,25 @@ extension Survey {
         }
         let advice =
             "Add or remove members until no domain has half of the voters, which takes three domains."
-        let hasChoice = movesVotes && (spare != nil || voters.count.isMultiple(of: 2))
+        let hasChoice = movesVotes && (!spares.isEmpty || voters.count.isMultiple(of: 2))
         return (hasChoice ? "If the votes do not move within a minute: " : "") + advice
     }
 
-    private var spare: Member? {
-        members.first { $0.row.isLearner && isWorking($0) && $0.report?.has(.neverVotes) == false }
+    private var spares: [Member] {
+        members.filter { $0.row.isLearner && isWorking($0) && $0.report?.has(.neverVotes) == false }
     }
 
     /// What will become of the vote of a member that is down.
     func voteOutlook(of member: Member) -> [String] {
-        guard movesVotes, !member.row.isLearner, tolerance >= 0 else { return [] }
-        if let spare {
+        guard !member.row.isLearner, tolerance >= 0 else { return [] }
+        guard movesVotes else {
+            guard !spares.isEmpty, !voters.count.isMultiple(of: 2) else { return [] }
+            return ["No learner is promoted automatically until it is back, or has been removed."]
+        }
+        if !spares.isEmpty {
+            let names = spares.map(\.name).joined(separator: " or ")
             return [
-                "The spare \(spare.name) takes its vote after --martlet-voter-replacement-timeout, unless that is 0."
+                "The spare \(names) takes its vote after --martlet-voter-replacement-timeout, unless that is 0."
             ]
         }
         return members.filter { $0.row.isLearner && $0.report?.has(.neverVotes) == true }.map {

@@ -194,10 +194,13 @@ package struct Survey {
         return report.leader == leader.row.id && !report.has(.hung) && report.state != .noLeader
     }
 
+    /// Whether the leader's entries are not committed; it names its own disk as the cause if that has stalled too.
+    var lacksCommits: Bool { [.noCommits, .diskStalled].contains(leader?.report?.state) }
+
     /// How many more voters may fail; negative if there is no quorum.
     package var tolerance: Int {
         let able = voters.count { isFollowing($0) && $0.report?.awaitsSnapshot != true }
-        guard able >= quorum, leader?.report?.state != .noCommits else { return -1 }
+        guard able >= quorum, !lacksCommits else { return -1 }
         // Two followers without a link could not replace their leader.
         var working = voters.filter(isWorking)
         Self.dropUnconnected(from: &working) { one, other in

@@ -6,6 +6,7 @@ import Etcd
 import Testing
 
 @testable import Diagnostics
+@testable import Member
 
 @Suite struct DiagnosisTests {
     /// Three members that follow the first.
@@ -36,7 +37,7 @@ import Testing
             ($0.leader, $0.voters) = (0, ["1", "2", "3"])
             if $0.id == 1 { ($0.voters, $0.outgoingVoters, $0.lastIndex) = (voters, outgoing, 1) }
         }
-        return Diagnosis(Survey(reports: Array(all.prefix(2)))).findings.first
+        return Survey(reports: Array(all.prefix(2))).availabilityFindings.first
     }
 
     @Test func anUncommittedPromotionCountsTowardTheQuorum() {
@@ -51,6 +52,26 @@ import Testing
             let finding = lostQuorum(voters: voters, outgoing: outgoing)
             #expect(finding?.evidence.first == "1 of 3 voters can be found, and a quorum is 2.")
         }
+    }
+
+    @Test func aLeaderWhoseDiskHasStalledWithoutCommitsIsAnOutage() {
+        let survey = Survey(reports: reports { $0.state = $0.id == 3 ? .noCommits : .diskStalled })
+        #expect(Diagnosis(survey).verdict == "unavailable, no quorum")
+    }
+
+    @Test(arguments: [false, true])
+    func promotionsAreAdvisedOnlyWhileAllVotersWork(isVoterHung: Bool) {
+        var all = reports { report in
+            report.members += [4, 5].map { id in .with { ($0.id, $0.isLearner) = (id, true) } }
+        }
+        all += [4, 5].map { (id: UInt64) in
+            var learner = all[0]
+            learner.id = id
+            return learner
+        }
+        all[2].set(.hung, if: isVoterHung)
+        let kinds = Diagnosis(Survey(reports: all)).findings.map(\.kind)
+        #expect(kinds.contains(.learner) != isVoterHung)
     }
 
     @Test func namesAreNotInsertedIntoCommands() {
