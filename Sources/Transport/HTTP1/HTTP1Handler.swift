@@ -320,6 +320,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler, @unchec
         let stream = HTTPStream(sink: self, isWebSocket: false)
         self.stream = stream
         if loop.http.open(request, stream) {
+            if isDraining, stream.isOpen { loop.http.stopping(stream) }
             if isHalfClosed { clientHalfClosed() }
             return
         }

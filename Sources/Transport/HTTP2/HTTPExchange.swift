@@ -73,7 +73,10 @@ extension HTTP2Connection {
         exchange.body = []
         let stream = HTTPStream(sink: call, isWebSocket: false)
         exchange.stream = stream
-        if loop.http.open(request, stream) { return }
+        if loop.http.open(request, stream) {
+            if isDraining, stream.isOpen { loop.http.stopping(stream) }
+            return
+        }
         exchange.stream = nil
         stream.detach()
         let eventLoop = loop.eventLoop
