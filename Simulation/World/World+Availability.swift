@@ -8,7 +8,8 @@ import Raft
 extension World {
     /// The time for a member to notice its fault, or for its evidence to expire.
     private static let noticeMicroseconds: UInt64 = .seconds(20)
-    /// Less than a request's timeout, because clocks drift.
+    /// Somewhat more and less than a request's timeout, because clocks drift.
+    static let requestTimeoutMicroseconds: UInt64 = .seconds(8)
     private static let unservedMicrosecondsMin: UInt64 = .seconds(6)
 
     /// Call this once `quorum` has served a write, which the sick members' reads must then see.
@@ -19,6 +20,10 @@ extension World {
         let hasEvidence =
             !setup.isUpgraded && !setup.hasSlowDisks && setup.disk.stalls == 0
             && quorum.allSatisfy { nodes[$0].process?.status.health == MemberHealth() }
+        // An isolated member must keep its clients even after they have waited for that long.
+        if sick.contains(where: { $0.fault == .cut || $0.fault == .deaf }) {
+            run(until: now.after(microseconds: Self.requestTimeoutMicroseconds))
+        }
         for (node, fault) in sick where failure == nil && fault != .paused {
             // With several faults, no voter may reach everyone.
             let mustServe = fault == .leaderLink && sick.count == 1 && hasEvidence && setup.preVote

@@ -16,7 +16,6 @@ extension World {
         guard failure == nil, let voters = committedVoters, let victim = faultRandom.pick(voters),
             let spare = activeNodes.first(where: { node in !voters.contains { $0 === node } })
         else { return }
-        holdDown(victim)
         disruptMove(to: spare, from: victim)
         requireVoters("no spare has replaced \(victim.name)") { !$0.contains { $0 === victim } }
         // It returns in the belief that it still votes.
@@ -28,11 +27,16 @@ extension World {
 
     /// Fails the spare or the leader at a random step of the next move, and checks that the others go on serving.
     ///
-    /// - Parameter dead: the voter that the spare replaces; it returns if the leader fails, because two of three
-    ///   voters would be down otherwise.
+    /// - Parameter dead: the voter to kill, so that the spare replaces it. It returns if the leader fails, because two
+    ///   of three voters would be down otherwise.
     private func disruptMove(to spare: SimulatedNode, from dead: SimulatedNode?) {
         // A move has two entries, each of which is first proposed and then committed.
         let step = Int(faultRandom.below(5))
+        if let dead {
+            // An earlier probe must expire first, because it cannot reveal a later fault.
+            if step == 0 { run(until: now.after(microseconds: Self.requestTimeoutMicroseconds)) }
+            holdDown(dead)
+        }
         guard step > 0 else { return checkHungSpare(spare) }
         for _ in 0..<step {
             run(until: spareDeadline) { moveProgress != nil }
