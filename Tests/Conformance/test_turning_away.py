@@ -10,16 +10,20 @@ import http.client
 import os
 import subprocess
 import time
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
 import grpc
 import pytest
 
+import raw_http2 as h2
 from availability.faults import Intercepted, intercept
+from client import op_put
 from cluster import Cluster, wait_until
 from etcdctl import TOOLS
 from migration import martlet, refused
+from shims import shim
 from status import finding, status
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster]
@@ -127,6 +131,44 @@ def test_a_follower_whose_fsync_stalls_keeps_serving_but_is_unfit_to_vote():
         finally:
             control[Intercepted.FIELDS.index("is_hung")] = 0
         assert "turning clients away" not in sick.log()
+
+
+def test_a_follower_turns_clients_away_while_a_read_from_its_disk_hangs(tmp_path):
+    value, fault = os.urandom(8000), tmp_path / "unreadable"
+    with Cluster(3) as cluster:
+        sick = cluster.members[cluster.follower()]
+        cluster.client(sick).txn(success=[op_put(b"/%d" % n, value if n == 25 else os.urandom(8000))
+                                          for n in range(50)])
+        sick.environment = {"LD_PRELOAD": str(shim("unreadable_disk", tmp_path)), "UNREADABLE": str(fault), "HANGS": "1"}
+        sick.restart()
+        cluster.wait_agreed()
+        fault.write_text(str((sick.data_dir / "db").read_bytes().index(value[6000:6032])))
+        with ThreadPoolExecutor() as pool, cluster.connect(sick, 60) as client:
+            try:
+                read = pool.submit(client.get, b"/25")
+                wait_until(lambda: "turning clients away" in sick.log(), "the member closes")
+                assert [get(sick, path) for path in ("/livez", "/readyz")] == [200, 503]
+            finally:
+                fault.unlink()
+            assert read.result().value == value
+        wait_until(lambda: get(sick, "/readyz") == 200, "readiness")
+
+
+def test_an_http_watch_that_begins_while_the_member_closes_is_ended():
+    with Cluster(3, flags=("--martlet-close-when-isolated",)) as cluster:
+        last, *others = cluster.members
+        connection = h2.Connection(last.host, last.port, seconds=30)
+        connection.ping(b"12345678")
+        connection.read_until(h2.PING)
+        for member in others:
+            member.kill()
+        connection.read_until(h2.GOAWAY)
+        headers = [(":method", "POST"), (":scheme", "http"), (":path", "/v3/watch"), (":authority", "test")]
+        with pytest.raises((EOFError, ConnectionError)):
+            connection.send(h2.HEADERS, h2.END_HEADERS, 1, connection.encoder.encode(headers))
+            connection.send(h2.DATA, h2.END_STREAM, 1, b'{"create_request":{"key":"YQ=="}}')
+            while True:
+                connection.read()
 
 
 def test_a_starved_member_says_so_and_recovers():

@@ -1,7 +1,8 @@
 /* unreadable_disk.c: loaded before the C library, makes reads of the database file fail with EIO.
    Belongs here: that alone. Never here: what a server should do about it (test_read_errors.py).
    UNREADABLE names a file. While it holds -1, every read of a file named db fails. While it holds an offset, the reads
-   of that byte fail, until a write replaces it, as on a disk that remaps a bad sector. */
+   of that byte fail, until a write replaces it, as on a disk that remaps a bad sector.
+   With HANGS, those reads wait for the end of the fault instead. */
 
 #define _GNU_SOURCE
 #include <errno.h>
@@ -30,6 +31,7 @@ static enum fault fault_at(int descriptor, off_t offset, size_t count) {
 }
 
 ssize_t pread(int descriptor, void *buffer, size_t count, off_t offset) {
+    while (getenv("HANGS") && fault_at(descriptor, offset, count) != NONE) usleep(20000);
     if (fault_at(descriptor, offset, count) == NONE) return syscall(SYS_pread64, descriptor, buffer, count, offset);
     errno = EIO;
     return -1;

@@ -1,5 +1,6 @@
 // DiversionPolicy.swift: when a member turns its clients away, and when it takes them again.
-// Belongs here: the rule. Never here: connections (Transport/Listener/ClientDiversion.swift).
+// Belongs here: the rule. Never here: the symptoms (HealthMonitor.swift), connections
+// (Transport/Listener/ClientDiversion.swift).
 // Why: clients leave a member only when its connection fails, and that helps them only if another member serves. A
 // client may have no other endpoint, so the member is closed only while its requests would fail anyway.
 
@@ -16,20 +17,13 @@ struct DiversionPolicy {
     init(closesWhenIsolated: Bool) { self.closesWhenIsolated = closesWhenIsolated }
 
     /// - Parameters:
-    ///   - isOverdue: whether the member is behind its leader, or without one, by a request's timeout.
+    ///   - wait: for how long the member must not have served; nil while its requests may still succeed.
     ///   - hasEvidence: whether a peer has recently said that it takes clients.
-    mutating func update(_ state: ServiceState, isOverdue: Bool, hasEvidence: Bool, now: Tick) {
+    mutating func update(_ state: ServiceState, wait: UInt64?, hasEvidence: Bool, now: Tick) {
         if state.serves { lastServed = now }
         evidenceSince = hasEvidence ? evidenceSince ?? now : nil
         if hasEvidence { lastEvidence = now }
-        // Corruption and a lost source begin at once, and often end within moments.
-        let requestsFail =
-            switch state {
-            case .outOfSpace: true
-            case .corrupt: now.since(lastServed) >= HealthLimits.tolerance
-            case .cannotRelay: now.since(lastServed) >= HealthLimits.freshness
-            default: !state.serves && isOverdue
-            }
+        let requestsFail = !state.serves && now.since(lastServed) >= wait ?? .max
         let peerServes =
             turnsClientsAway
             ? now.since(lastEvidence) < HealthLimits.evidenceLifetime

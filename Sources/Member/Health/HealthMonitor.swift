@@ -94,9 +94,7 @@ final class HealthMonitor: ReplicaPart {
         let (state, before) = (assess(hasEvidence: hasEvidence), health)
         let mayDivert = hasEvidence && settings.closesWhenSick
         status.assessment.mayDivert = mayDivert
-        diversion.update(
-            state, isOverdue: staleness >= settings.requestTimeoutMilliseconds,
-            hasEvidence: mayDivert, now: time)
+        diversion.update(state, wait: diversionWait, hasEvidence: mayDivert, now: time)
         health = MemberHealth(state: state, turnsClientsAway: diversion.turnsClientsAway)
         if health != before {
             status.assessment.health = health
@@ -163,6 +161,15 @@ final class HealthMonitor: ReplicaPart {
     /// How long the oldest linearizable request on this member would have waited by now.
     private var staleness: UInt64 { max(time.since(leaderContact), lag.milliseconds(at: time)) }
 
+    /// See `DiversionPolicy.update`; it follows from the symptoms, because a state shows only one of them.
+    private var diversionWait: UInt64? {
+        let isOverdue = staleness >= settings.requestTimeoutMilliseconds
+        if isOverdue || status.threads.isReadBlocked || isOutOfSpace { return 0 }
+        // These two begin at once, and often end within moments.
+        if status.relay.condition.isUnavailable { return HealthLimits.freshness }
+        return status.corruption.hasLocalCorruption ? HealthLimits.tolerance : nil
+    }
+
     private var diskWait: UInt64 { now.since(saver.saves.oldestRequestedAt ?? now) }
 
     private func assess(hasEvidence: Bool) -> ServiceState {
@@ -182,6 +189,7 @@ final class HealthMonitor: ReplicaPart {
         if lacksLeader { return .noLeader }
         if status.corruption.hasLocalCorruption { return .corrupt }
         if isOutOfSpace { return .outOfSpace }
+        if status.threads.isReadBlocked { return .hung }
         if status.threads.isStarved { return .starved }
         // A follower that applies what the others commit serves without its disk.
         let lacksCommits = time.since(commitProgress.time) >= timeout

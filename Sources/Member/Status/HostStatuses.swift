@@ -44,6 +44,7 @@ package final class ThreadStatus: Sendable {
     private let atomicHungLoop = Atomic<Int>(-1)
     private let atomicStarved = Atomic<Bool>(false)
     private let atomicReplicaBlocked = Atomic<Bool>(false)
+    private let atomicReadBlocked = Atomic<Bool>(false)
 
     /// The first unresponsive loop, where 0 is the replica's and the rest serve clients; nil if all loops respond.
     package var hungLoop: Int? {
@@ -57,6 +58,12 @@ package final class ThreadStatus: Sendable {
     package var isStarved: Bool {
         get { atomicStarved.load(ordering: .relaxed) }
         set { atomicStarved.store(newValue, ordering: .relaxed) }
+    }
+
+    /// Whether a client's read has waited for the disk for a request's timeout.
+    package var isReadBlocked: Bool {
+        get { atomicReadBlocked.load(ordering: .relaxed) }
+        set { atomicReadBlocked.store(newValue, ordering: .relaxed) }
     }
 
     package var isReplicaBlocked: Bool {

@@ -18,6 +18,8 @@ struct DiskPools: Sendable {
 
     subscript(queue: DiskQueue) -> ComputePool { queue == .page ? page : bulk }
 
+    var all: [ComputePool] { [page, bulk] }
+
     /// Calls `done` unless a read hangs.
     func ping(_ done: @escaping @Sendable () -> Void) {
         page.ping { bulk.ping(done) }

@@ -1,4 +1,4 @@
-// BlockageDetector.swift: notices a blocked replica thread, as in a read from a hung disk, and a starved process.
+// BlockageDetector.swift: notices a thread that is blocked, as in a read from a hung disk, and a starved process.
 // Belongs here: distinguishing both from a busy thread. Never here: liveness (Watchdog.swift).
 // A blocked replica cannot report that. It also receives the beacons, so its last assessment is the only evidence.
 
@@ -7,7 +7,7 @@ internal import Member
 internal import NIOCore
 internal import Synchronization
 
-/// Watches the CPU time of the replica's thread; `turn` is confined to one other thread.
+/// Watches the replica's CPU time and the disk readers' jobs; `turn` is confined to one other thread.
 final class BlockageDetector {
     private final class Clock: Sendable {
         let id = Mutex<clockid_t?>(nil)
@@ -25,15 +25,19 @@ final class BlockageDetector {
     private let missedMax: Int
     private var lastTime = timespec()
     private var missed = 0
+    /// The oldest job of each pool of disk readers, and how many checks have found it still running.
+    private var reads: [(pool: ComputePool, job: Int?, missed: Int)]
     private var streak = 0
     private var nextCheck: UInt64 = 0
 
-    /// - Parameter timeoutMilliseconds: how long the thread must not have run to count as blocked.
+    /// - Parameter timeoutMilliseconds: how long a thread must be stuck to count as blocked.
     init(
-        _ loop: any EventLoop, status: SharedStatus, timeoutMilliseconds: UInt64,
+        _ loop: any EventLoop, diskPools: DiskPools, status: SharedStatus,
+        timeoutMilliseconds: UInt64,
         changed: @escaping () -> Void
     ) {
         (self.loop, self.status, self.changed) = (loop, status, changed)
+        reads = diskPools.all.map { ($0, nil, 0) }
         missedMax = Int(timeoutMilliseconds / (Self.intervalNanoseconds / 1_000_000))
         loop.execute { [clock] in
             var id = clockid_t()
@@ -46,16 +50,26 @@ final class BlockageDetector {
         // A single node has nobody to leave its clients to, and should not wake up for nothing.
         let isAlone =
             status.raft.leadsAsSoleVoter && !status.assessment.mayDivert
-            && !status.threads.isStarved
+            && !status.threads.isStarved && !status.threads.isReadBlocked
         if now >= nextCheck {
             // This thread does nothing else, so only the host can make it late.
             let isLate = !isAlone && now - nextCheck >= 2 * Self.intervalNanoseconds
             streak = isLate == status.threads.isStarved ? 0 : streak + 1
             if streak == Self.streakMin { (status.threads.isStarved, streak) = (isLate, 0) }
             check()
+            checkReads()
             nextCheck = now + Self.intervalNanoseconds
         }
         return isAlone ? .max : nextCheck
+    }
+
+    /// The replica goes on applying entries to cached pages, so only these threads show that reads hang.
+    private func checkReads() {
+        reads = reads.map { pool, previous, missed in
+            let job = pool.oldestJob
+            return (pool, job, job != nil && job == previous ? missed + 1 : 0)
+        }
+        status.threads.isReadBlocked = reads.contains { $0.missed >= missedMax }
     }
 
     private func check() {

@@ -9,12 +9,12 @@ internal import Synchronization
 
 /// A thread pool with a bounded queue.
 final class ComputePool: Sendable {
-    /// The running jobs, divided into those that began before the last ping and after it.
     private struct Jobs {
-        var pings = 0
-        var earlier = 0
-        var later = 0
-        var acknowledge: (@Sendable () -> Void)?
+        var begun = 0
+        /// The numbers of the running jobs, oldest first.
+        var running: [Int] = []
+        /// The last job that began before the ping, and what to call once it and all earlier ones have ended.
+        var ping: (last: Int, acknowledge: @Sendable () -> Void)?
     }
 
     private let jobs = Mutex(Jobs())
@@ -42,12 +42,13 @@ final class ComputePool: Sendable {
         pool.submit { [self] state in
             defer { waiting.wrappingSubtract(1, ordering: .relaxed) }
             guard state == .active else { return }
-            let pings = jobs.withLock { jobs in
-                jobs.later += 1
-                return jobs.pings
+            let number = jobs.withLock { jobs in
+                jobs.begun += 1
+                jobs.running.append(jobs.begun)
+                return jobs.begun
             }
             let result = work()
-            update { if $0.pings == pings { $0.later -= 1 } else { $0.earlier -= 1 } }
+            update { $0.running.removeAll { $0 == number } }
             loop.execute { done.value(result) }
         }
         return true
@@ -60,13 +61,18 @@ final class ComputePool: Sendable {
 
     /// Calls `done` once the jobs that are running now have ended, however many are queued; one ping at a time.
     func ping(_ done: @escaping @Sendable () -> Void) {
-        update { $0 = Jobs(pings: $0.pings + 1, earlier: $0.earlier + $0.later, acknowledge: done) }
+        update { $0.ping = ($0.begun, done) }
     }
 
+    /// Identifies the job that has run the longest; nil if none is running.
+    var oldestJob: Int? { jobs.withLock { $0.running.first } }
+
     private func update(_ change: @Sendable (inout Jobs) -> Void) {
-        let acknowledge = jobs.withLock { jobs in
+        let acknowledge: (@Sendable () -> Void)? = jobs.withLock { jobs in
             change(&jobs)
-            return jobs.earlier == 0 ? jobs.acknowledge.take() : nil
+            guard let ping = jobs.ping, jobs.running.first ?? .max > ping.last else { return nil }
+            jobs.ping = nil
+            return ping.acknowledge
         }
         acknowledge?()
     }

@@ -116,7 +116,7 @@ extension ServerNode {
     /// Creates a watchdog for this node's loops, to be used from the node's start until just before it stops.
     func makeWatchdog() -> Watchdog {
         let blockage = BlockageDetector(
-            peerGroup.next(), status: status,
+            peerGroup.next(), diskPools: diskPools, status: status,
             timeoutMilliseconds: UInt64(configuration.requestTimeout.milliseconds)
         ) { [status, portOpener, logger] in
             portOpener.divertClients(by: status)

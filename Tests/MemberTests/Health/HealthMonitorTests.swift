@@ -55,7 +55,7 @@ import Testing
         world.run(milliseconds: 1000)
         world.writeMilliseconds[sick] = 1_000_000
         for round in 0..<10 {
-            guard case .message = world.ask(sick, .put("a", "\(round)")) else {
+            guard case .response = world.ask(sick, .put("a", "\(round)")) else {
                 return #expect(Bool(false), "put \(round) failed")
             }
             world.run(milliseconds: 1000)
@@ -109,7 +109,7 @@ import Testing
         var policy = DiversionPolicy(closesWhenIsolated: false)
         let closed = (UInt64(0)..<12).filter { second in
             policy.update(
-                .lagging, isOverdue: true, hasEvidence: (2...4).contains(second),
+                .lagging, wait: 0, hasEvidence: (2...4).contains(second),
                 now: Tick(milliseconds: 1000 * second))
             return policy.turnsClientsAway
         }

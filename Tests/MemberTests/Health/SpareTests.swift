@@ -97,7 +97,7 @@ import Testing
     }
 
     private func serves(_ world: ClusterWorld) -> Bool {
-        guard let leader = world.awaitLeader(), case .message = world.ask(leader, .put("a", "1"))
+        guard let leader = world.awaitLeader(), case .response = world.ask(leader, .put("a", "1"))
         else { return false }
         return true
     }
