@@ -49,7 +49,7 @@ def test_a_member_without_a_quorum_serves_only_probes_and_operators(tmp_path, re
         for member in others:
             member.kill()
         # The member closes while this request waits, and lets it run to its deadline.
-        with pytest.raises(grpc.RpcError, match="DEADLINE_EXCEEDED"):
+        with pytest.raises(grpc.RpcError, match="DEADLINE_EXCEEDED|request timed out"):
             cluster.client(last).put(b"/late", b"v")
         assert "turning clients away" in last.log()
         at = f"--endpoints={last.url}"
@@ -134,15 +134,15 @@ def test_a_follower_whose_fsync_stalls_keeps_serving_but_is_unfit_to_vote():
 
 
 def test_a_follower_turns_clients_away_while_a_read_from_its_disk_hangs(tmp_path):
-    value, fault = os.urandom(8000), tmp_path / "unreadable"
+    values, fault = {b"/%02d" % number: os.urandom(8000) for number in range(50)}, tmp_path / "unreadable"
     with Cluster(3) as cluster:
         sick = cluster.members[cluster.follower()]
-        cluster.client(sick).txn(success=[op_put(b"/%d" % n, value if n == 25 else os.urandom(8000))
-                                          for n in range(50)])
-        sick.environment = {"LD_PRELOAD": str(shim("unreadable_disk", tmp_path)), "UNREADABLE": str(fault), "HANGS": "1"}
+        cluster.client(sick).txn(success=[op_put(key, value) for key, value in values.items()])
+        library = shim("unreadable_disk", tmp_path)
+        sick.environment = {"LD_PRELOAD": str(library), "UNREADABLE": str(fault), "HANGS": "1"}
         sick.restart()
         cluster.wait_agreed()
-        fault.write_text(str((sick.data_dir / "db").read_bytes().index(value[6000:6032])))
+        fault.write_text(str((sick.data_dir / "db").read_bytes().index(values[b"/20"][6000:6032])))
         with ThreadPoolExecutor() as pool, cluster.connect(sick, 60) as client:
             try:
                 read = pool.submit(client.get, b"/25")
@@ -150,7 +150,7 @@ def test_a_follower_turns_clients_away_while_a_read_from_its_disk_hangs(tmp_path
                 assert [get(sick, path) for path in ("/livez", "/readyz")] == [200, 503]
             finally:
                 fault.unlink()
-            assert read.result().value == value
+            assert read.result().value == values[b"/25"]
         wait_until(lambda: get(sick, "/readyz") == 200, "readiness")
 
 

@@ -2,7 +2,7 @@
    Belongs here: that alone. Never here: what a server should do about it (test_read_errors.py).
    UNREADABLE names a file. While it holds -1, every read of a file named db fails. While it holds an offset, the reads
    of that byte fail, until a write replaces it, as on a disk that remaps a bad sector.
-   With HANGS, those reads wait for the end of the fault instead. */
+   With HANGS, all reads from that offset on wait for the end of the fault instead. */
 
 #define _GNU_SOURCE
 #include <errno.h>
@@ -26,7 +26,7 @@ static enum fault fault_at(int descriptor, off_t offset, size_t count) {
     int is_set = fscanf(file, "%ld", &bad) == 1;
     fclose(file);
     if (!is_set) return NONE;
-    if (bad < 0) return WHOLE_FILE;
+    if (bad < 0 || (getenv("HANGS") && offset >= bad)) return WHOLE_FILE;
     return offset <= bad && bad < offset + (off_t)count ? SECTOR : NONE;
 }
 
