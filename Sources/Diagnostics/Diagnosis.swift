@@ -164,7 +164,7 @@ package struct Diagnosis {
         guard let report = member.report else {
             return survey.isConnected(member) ? "up, no details" : survey.outage(of: member).label
         }
-        if report.has(.hung) { return "hung" }
+        if report.has(.hung) || report.state == .hung { return "hung" }
         if !survey.isFollowing(member) { return "no leader" }
         if survey.isLagging(member) { return "lagging" }
         if report.has(.turnsClientsAway) { return "not serving" }

@@ -197,7 +197,7 @@ extension Survey {
     /// - Parameter isExplained: whether a broken link is reported, which explains a member without a leader.
     private func lagging(_ member: Member, isExplained: Bool) -> Finding? {
         guard let report = member.report else { return nil }
-        guard !report.has(.hung) else {
+        guard !report.has(.hung), report.state != .hung else {
             return Finding(
                 .hung, .degradation, "A thread of \(member.name) is stuck.",
                 evidence: [

@@ -42,6 +42,7 @@ extension Survey {
 
     var healthFindings: [Finding] {
         reporting.filter { $0.report.has(.turnsClientsAway) }.map { name, report in
+            // A member of 0.11.0 stays closed for a while after a relapse.
             let cause = report.state.flatMap { $0.serves ? nil : $0.text }
             return Finding(
                 .turnsClientsAway, .degradation,

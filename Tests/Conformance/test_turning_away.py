@@ -138,8 +138,9 @@ def test_a_follower_turns_clients_away_while_a_read_from_its_disk_hangs(tmp_path
     with Cluster(3) as cluster:
         sick = cluster.members[cluster.follower()]
         cluster.client(sick).txn(success=[op_put(key, value) for key, value in values.items()])
-        library = shim("unreadable_disk", tmp_path)
-        sick.environment = {"LD_PRELOAD": str(library), "UNREADABLE": str(fault), "HANGS": "1"}
+        library, gate = shim("unreadable_disk", tmp_path), tmp_path / "gate"
+        os.mkfifo(gate)
+        sick.environment = {"LD_PRELOAD": str(library), "UNREADABLE": str(fault), "HANGS": str(gate)}
         sick.restart()
         cluster.wait_agreed()
         fault.write_text(str((sick.data_dir / "db").read_bytes().index(values[b"/20"][6000:6032])))
@@ -148,8 +149,10 @@ def test_a_follower_turns_clients_away_while_a_read_from_its_disk_hangs(tmp_path
                 read = pool.submit(client.get, b"/25")
                 wait_until(lambda: "turning clients away" in sick.log(), "the member closes")
                 assert [get(sick, path) for path in ("/livez", "/readyz")] == [200, 503]
+                assert finding("hung", f"--endpoints={cluster.endpoints}", "--timeout=20s")[1]["exit"] == 1
             finally:
                 fault.unlink()
+                os.close(os.open(gate, os.O_RDWR))
             assert read.result().value == values[b"/25"]
         wait_until(lambda: get(sick, "/readyz") == 200, "readiness")
 

@@ -2,10 +2,11 @@
    Belongs here: that alone. Never here: what a server should do about it (test_read_errors.py).
    UNREADABLE names a file. While it holds -1, every read of a file named db fails. While it holds an offset, the reads
    of that byte fail, until a write replaces it, as on a disk that remaps a bad sector.
-   With HANGS, all reads from that offset on wait for the end of the fault instead. */
+   If HANGS names a FIFO, all reads from that offset on wait instead, until it is opened for writing. */
 
 #define _GNU_SOURCE
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,7 +32,7 @@ static enum fault fault_at(int descriptor, off_t offset, size_t count) {
 }
 
 ssize_t pread(int descriptor, void *buffer, size_t count, off_t offset) {
-    while (getenv("HANGS") && fault_at(descriptor, offset, count) != NONE) usleep(20000);
+    if (getenv("HANGS") && fault_at(descriptor, offset, count) != NONE) close(open(getenv("HANGS"), O_RDONLY));
     if (fault_at(descriptor, offset, count) == NONE) return syscall(SYS_pread64, descriptor, buffer, count, offset);
     errno = EIO;
     return -1;

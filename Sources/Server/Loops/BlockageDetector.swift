@@ -2,15 +2,14 @@
 // Belongs here: distinguishing both from a busy thread. Never here: liveness (Watchdog.swift).
 // A blocked replica cannot report that. It also receives the beacons, so its last assessment is the only evidence.
 
-internal import Glibc
 internal import Member
 internal import NIOCore
 internal import Synchronization
 
-/// Watches the replica's CPU time and the disk readers' jobs; `turn` is confined to one other thread.
+/// Watches the CPU time of the replica's thread and of busy disk readers; `turn` is confined to one other thread.
 final class BlockageDetector {
     private final class Clock: Sendable {
-        let id = Mutex<clockid_t?>(nil)
+        let thread = Mutex<ThreadClock?>(nil)
     }
 
     private static let intervalNanoseconds: UInt64 = 250_000_000
@@ -23,10 +22,10 @@ final class BlockageDetector {
     private let changed: () -> Void
     /// Checks are counted rather than time, so that a pause of the whole process is no blockage.
     private let missedMax: Int
-    private var lastTime = timespec()
+    private var lastTime = 0
     private var missed = 0
-    /// The oldest job of each pool of disk readers, and how many checks have found it still running.
-    private var reads: [(pool: ComputePool, job: Int?, missed: Int)]
+    /// For each pool of disk readers, the CPU time of its oldest job, and how many checks have found it unchanged.
+    private var reads: [(pool: ComputePool, time: Int?, missed: Int)]
     private var streak = 0
     private var nextCheck: UInt64 = 0
 
@@ -39,10 +38,7 @@ final class BlockageDetector {
         (self.loop, self.status, self.changed) = (loop, status, changed)
         reads = diskPools.all.map { ($0, nil, 0) }
         missedMax = Int(timeoutMilliseconds / (Self.intervalNanoseconds / 1_000_000))
-        loop.execute { [clock] in
-            var id = clockid_t()
-            if pthread_getcpuclockid(pthread_self(), &id) == 0 { clock.id.withLock { $0 = id } }
-        }
+        loop.execute { [clock] in clock.thread.withLock { $0 = .current } }
     }
 
     /// Runs the check if it is due; returns when to call again, in monotonic nanoseconds.
@@ -66,16 +62,16 @@ final class BlockageDetector {
     /// The replica goes on applying entries to cached pages, so only these threads show that reads hang.
     private func checkReads() {
         reads = reads.map { pool, previous, missed in
-            let job = pool.oldestJob
-            return (pool, job, job != nil && job == previous ? missed + 1 : 0)
+            // A long job on a slow disk runs a little after each page.
+            let time = pool.oldestJobClock?.nanoseconds
+            return (pool, time, time != nil && time == previous ? missed + 1 : 0)
         }
         status.threads.isReadBlocked = reads.contains { $0.missed >= missedMax }
     }
 
     private func check() {
-        var time = timespec()
-        guard let id = clock.id.withLock({ $0 }), clock_gettime(id, &time) == 0 else { return }
-        let hasRun = (time.tv_sec, time.tv_nsec) != (lastTime.tv_sec, lastTime.tv_nsec)
+        guard let time = clock.thread.withLock({ $0 })?.nanoseconds else { return }
+        let hasRun = time != lastTime
         (lastTime, missed) = (time, hasRun || !status.assessment.mayDivert ? 0 : missed + 1)
         // A thread that is merely idle runs this.
         if missed == 1 { loop.execute {} }

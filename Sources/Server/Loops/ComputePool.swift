@@ -11,8 +11,8 @@ internal import Synchronization
 final class ComputePool: Sendable {
     private struct Jobs {
         var begun = 0
-        /// The numbers of the running jobs, oldest first.
-        var running: [Int] = []
+        /// Oldest first.
+        var running: [(number: Int, clock: ThreadClock?)] = []
         /// The last job that began before the ping, and what to call once it and all earlier ones have ended.
         var ping: (last: Int, acknowledge: @Sendable () -> Void)?
     }
@@ -44,11 +44,11 @@ final class ComputePool: Sendable {
             guard state == .active else { return }
             let number = jobs.withLock { jobs in
                 jobs.begun += 1
-                jobs.running.append(jobs.begun)
+                jobs.running.append((jobs.begun, .current))
                 return jobs.begun
             }
             let result = work()
-            update { $0.running.removeAll { $0 == number } }
+            update { $0.running.removeAll { $0.number == number } }
             loop.execute { done.value(result) }
         }
         return true
@@ -64,13 +64,15 @@ final class ComputePool: Sendable {
         update { $0.ping = ($0.begun, done) }
     }
 
-    /// Identifies the job that has run the longest; nil if none is running.
-    var oldestJob: Int? { jobs.withLock { $0.running.first } }
+    /// The clock of the thread whose job has run the longest; nil if none is running.
+    var oldestJobClock: ThreadClock? { jobs.withLock { $0.running.first?.clock } }
 
     private func update(_ change: @Sendable (inout Jobs) -> Void) {
         let acknowledge: (@Sendable () -> Void)? = jobs.withLock { jobs in
             change(&jobs)
-            guard let ping = jobs.ping, jobs.running.first ?? .max > ping.last else { return nil }
+            guard let ping = jobs.ping, jobs.running.first?.number ?? .max > ping.last else {
+                return nil
+            }
             jobs.ping = nil
             return ping.acknowledge
         }

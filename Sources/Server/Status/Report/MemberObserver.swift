@@ -256,7 +256,7 @@ final class MemberObserver: Sendable {
         report.set(.diskFull, if: status.resources.isDiskFull)
         report.set(.corrupt, if: status.corruption.hasLocalCorruption)
         report.set(.stalled, if: status.appends.isStalled)
-        report.set(.hung, if: status.threads.hungLoop != nil || status.threads.isReadBlocked)
+        report.set(.hung, if: status.threads.hungLoop != nil)
         report.set(.receivingSnapshot, if: metrics.peers.isReceivingSnapshot)
         let lackedSpaceAt = metrics.peers.lackedSnapshotSpaceAt.withLock { $0 }
         report.set(.lacksSnapshotSpace, if: lackedSpaceAt == status.published.applied)
