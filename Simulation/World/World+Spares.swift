@@ -12,6 +12,8 @@ extension World {
             activeNodes.count > 2, activeNodes.count.isMultiple(of: 2)
         else { return }
         let placement = "the votes are not odd in number and spread over the failure domains"
+        // Earlier faults may still cause a swap, and an earlier probe must expire, because it reveals no later fault.
+        run(until: now.after(microseconds: Self.requestTimeoutMicroseconds))
         requireVoters(placement, isSpread)
         guard failure == nil, let voters = committedVoters, let victim = faultRandom.pick(voters),
             let spare = activeNodes.first(where: { node in !voters.contains { $0 === node } })
@@ -32,11 +34,7 @@ extension World {
     private func disruptMove(to spare: SimulatedNode, from dead: SimulatedNode?) {
         // A move has two entries, each of which is first proposed and then committed.
         let step = Int(faultRandom.below(5))
-        if let dead {
-            // An earlier probe must expire first, because it cannot reveal a later fault.
-            if step == 0 { run(until: now.after(microseconds: Self.requestTimeoutMicroseconds)) }
-            holdDown(dead)
-        }
+        if let dead { holdDown(dead) }
         guard step > 0 else { return checkHungSpare(spare) }
         for _ in 0..<step {
             run(until: spareDeadline) { moveProgress != nil }
