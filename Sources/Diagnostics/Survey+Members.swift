@@ -71,10 +71,7 @@ extension Survey {
     private var idleLearners: Finding? {
         // A promotion raises the quorum, which must not come to depend on the newcomer.
         guard voters.allSatisfy(isWorking) else { return nil }
-        // Require a report: a learner on an older release sends none, and may be connected without having any data.
-        let ready = members.filter {
-            $0.row.isLearner && $0.report?.has(.neverVotes) == false && isWorking($0)
-        }
+        let ready = spares
         guard (voters.count + ready.count - 1) / 2 > (voters.count - 1) / 2 else { return nil }
         return Finding(
             .learner, .risk, "The cluster would tolerate more failures if its learners voted.",

@@ -40,7 +40,8 @@ extension Survey {
         return (hasChoice ? "If the votes do not move within a minute: " : "") + advice
     }
 
-    private var spares: [Member] {
+    /// Requires a report: a learner on an older release sends none, and may be connected without having any data.
+    var spares: [Member] {
         members.filter { $0.row.isLearner && isWorking($0) && $0.report?.has(.neverVotes) == false }
     }
 
