@@ -115,7 +115,9 @@ package struct EventLog: FieldMessage {
         try fields.field(7, &uptime)
         // Masked like the times of an event. Field 15 is the padding of the member's file.
         let mask: Int64 = 1 << 48 - 1
-        (omittedThrough, bootTime) = (omittedThrough & mask, bootTime & mask)
-        (earlierCount, uptime) = (earlierCount & mask, uptime & mask)
+        omittedThrough &= mask
+        bootTime &= mask
+        earlierCount &= mask
+        uptime &= mask
     }
 }

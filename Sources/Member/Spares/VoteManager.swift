@@ -45,8 +45,12 @@ final class VoteManager: ReplicaPart {
 
     /// The change that is due; call this only while the last membership change is committed.
     func nextChange(priority: (MemberID) -> Int32) -> VoteChange? {
-        let (rows, recorded) = (members.published.rows, members.published.voteRecord)
-        if seen.voters != node.voters { (seen, probe) = ((node.voters, now), PersistenceProbe()) }
+        let rows = members.published.rows
+        let recorded = members.published.voteRecord
+        if seen.voters != node.voters {
+            seen = (node.voters, now)
+            probe = PersistenceProbe()
+        }
         guard members.published.isKnown else { return nil }
         if node.membership.isJoint || !recorded.outgoingVoters.isEmpty {
             var record = recorded

@@ -21,7 +21,8 @@ struct EventFile: Sendable {
     private var hasFailedSync = false
 
     init(in directory: DataDirectory) {
-        (path, disk) = ("\(directory.path)/\(FileName.events)", directory.disk)
+        path = "\(directory.path)/\(FileName.events)"
+        disk = directory.disk
     }
 
     /// The saved events, and the modification time in milliseconds since 1970.

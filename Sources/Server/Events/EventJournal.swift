@@ -35,7 +35,8 @@ final class EventJournal: Sendable {
     private let ended = StopSignal()
 
     init(of name: String, in directory: DataDirectory, logger: Logger) {
-        (self.name, file) = (name, EventFile(in: directory))
+        self.name = name
+        file = EventFile(in: directory)
         warning = RateLimitedWarning(logger, seconds: 3600)
         state.withLock { $0.log = resumed() }
     }
