@@ -119,6 +119,7 @@ def test_the_verdict_names_each_measure_that_is_worse_than_on_etcd() -> None:
         "livez: seconds of failure: 5, against 0", "one endpoint: failed requests: 23, against 0",
         "one endpoint: seconds of outage: 23, against 1", "one endpoint: seconds to recover: 20, against 0",
         "kubeadm: failed writes: 6, against 0", "kubeadm: consecutive failures of /livez: 2, against 0",
+        "kubeadm: all failures of /livez: 11, against 0",
         "go: failed requests: 10, against 0", "go: seconds of outage: 11, against 1",
         "go: seconds of a stale watch: 27, against 0", "go: lost leases: 1, against 0")]
     assert "go: the lease was lost" in broken_promises(bad, grace_seconds=5)
@@ -169,6 +170,15 @@ def test_a_known_limit_excuses_only_its_finding_in_its_cell() -> None:
     assert verdict("starved-cpu.leader", n0_livez=range(3, 27)) == "known limit"
     assert verdict("starved-cpu.leader", n0_livez=range(3, 27), go=range(3, 13)) == "FAIL"
     assert verdict("full-disk.leader", n0_livez=range(3, 27)) == "FAIL"
+
+
+def test_the_noise_of_a_fault_excuses_only_its_measure_under_that_fault() -> None:
+    def verdict(cell: str, martlet: Measures) -> str:
+        return judge(cell, {"etcd": measured(), "martlet": martlet, "open": measured()})[0]
+    lost_lease = measured(Event("go lease", 20, 20))
+    failed_writes = measured(kubeadm=range(3, 23))
+    assert verdict("starved-cpu.leader", lost_lease) == verdict("crash-loop.leader", failed_writes) == "pass"
+    assert verdict("starved-cpu.leader", failed_writes) == verdict("crash-loop.leader", lost_lease) == "FAIL"
 
 
 def test_the_known_limit_of_a_standby_does_not_excuse_a_long_outage() -> None:

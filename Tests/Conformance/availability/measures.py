@@ -48,6 +48,7 @@ class KubeadmMeasures:
     writes: int
     failed: int
     failed_probes: int  # The most consecutive failures of its /livez that a kubelet could have seen.
+    all_failed_probes: int
 
 
 @dataclass(frozen=True)
@@ -101,7 +102,10 @@ def measure(record: Record, run: Run) -> Measures:
                        for event in during(f"{SICK} livez"))
     interval = mean(later.start - earlier.start for earlier, later in pairwise(during(f"{SICK} livez")))
     single, writes = during("single"), during("kubeadm")
-    kubeadm = KubeadmMeasures(len(writes), failures(writes), failed_probes(during("kubeadm livez"))) if writes else None
+    probes = during("kubeadm livez")
+    kubeadm = None
+    if writes:
+        kubeadm = KubeadmMeasures(len(writes), failures(writes), failed_probes(probes), failures(probes))
     return Measures(run.episodes, clients, kubeadm, contradictions, not_live, refusing, len(single), failures(single),
                     outage(single, run), recovery(record, "single", run), recovery(record, "remote", run), interval)
 

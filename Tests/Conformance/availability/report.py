@@ -55,12 +55,13 @@ def load(folder: Path) -> Measures | str:
 def judge(cell: str, measures: dict[str, Measures | str]) -> tuple[str, list[str]]:
     """The verdict, and the reasons if it is not `pass`. A store that has no measures has the reason instead."""
     gaps = [f"not run on {store}: {result}" for store, result in measures.items() if isinstance(result, str)]
+    fault = cell.split(".")[0]
     failures: list[str] = []
     if isinstance(martlet := measures["martlet"], Measures):
-        failures += broken_promises(martlet, FAULTS[cell.split(".")[0]].grace_seconds)
+        failures += broken_promises(martlet, FAULTS[fault].grace_seconds)
         for store, whose in REFERENCES.items():
             if isinstance(reference := measures[store], Measures):
-                failures += regressions(martlet, reference, whose)
+                failures += regressions(martlet, reference, whose, fault)
     verdict = verdict_of(cell, failures)
     reasons = [f"known limit: {failure}" if is_known(cell, failure) else failure for failure in failures]
     return "not run" if gaps and verdict != "FAIL" else verdict, reasons + gaps

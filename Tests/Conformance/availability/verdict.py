@@ -5,6 +5,7 @@ Belongs here: the limits, and what counts as noise. Never here: the table (repor
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 
 from availability.measures import Measures
@@ -18,6 +19,16 @@ NOISE_REQUESTS = 5  # For each episode of a recurring fault.
 NOISE_PROBES = 1
 # Where etcd's recovery waits for a backoff of TCP or gRPC too, it is chance which store's comes first.
 BACKOFF_NOISE_SECONDS = 20
+# The noise of the measures that vary more between runs of any one store under this fault. Benchmarks.md has the runs.
+FAULT_NOISE: dict[str, dict[str, float]] = {
+    # If gRPC reconnects just before a kill, the writes that have waited for one cycle of 4 s all fail.
+    "crash-loop": {"kubeadm: failed writes": 25, "kubeadm: consecutive failures of /livez": 2,
+                   "kubeadm: all failures of /livez": 10},
+    # The kubelet's three probes of a period can all fall on the edges of cuts, so only their total is compared.
+    "flapping-link": {"kubeadm: consecutive failures of /livez": math.inf},
+    # It is chance whether the member forwards a keepalive in time.
+    "starved-cpu": {"go: lost leases": 1},
+}
 # How much longer an outage may be through a standby. The second threshold bounds the known limit below.
 EXTRA_OUTAGE_SECONDS = (5, 15)
 # How the findings begin that Benchmarks.md explains. They do not fail a run, but any other finding in their cell does.
@@ -63,7 +74,7 @@ def broken_promises(martlet: Measures, grace_seconds: float | None) -> Iterator[
             yield f"{name}: the lease was lost"
 
 
-def regressions(martlet: Measures, other: Measures, whose: str) -> Iterator[str]:
+def regressions(martlet: Measures, other: Measures, whose: str, fault: str = "") -> Iterator[str]:
     """The measures in which Martlet is worse than another column, beyond noise."""
     backs_off = max(other.refusing, other.single_recovery) > NOISE_SECONDS
     requests = NOISE_REQUESTS * martlet.episodes
@@ -76,7 +87,9 @@ def regressions(martlet: Measures, other: Measures, whose: str) -> Iterator[str]
     if martlet.kubeadm and other.kubeadm:
         compared += [("kubeadm: failed writes", martlet.kubeadm.failed, other.kubeadm.failed, requests),
                      ("kubeadm: consecutive failures of /livez", martlet.kubeadm.failed_probes,
-                      other.kubeadm.failed_probes, NOISE_PROBES)]
+                      other.kubeadm.failed_probes, NOISE_PROBES),
+                     ("kubeadm: all failures of /livez", martlet.kubeadm.all_failed_probes,
+                      other.kubeadm.all_failed_probes, requests)]
     for name, ours in martlet.clients.items():
         theirs = other.clients[name]
         # The API server's watch is on the sick member only by chance. The Go client's shows what happens if it is.
@@ -86,5 +99,5 @@ def regressions(martlet: Measures, other: Measures, whose: str) -> Iterator[str]
                      (f"{name}: seconds of a stale watch", ours.watch_delay, delay, NOISE_SECONDS),
                      (f"{name}: lost leases", ours.lost_lease, theirs.lost_lease, 0)]
     for what, value, reference, noise in compared:
-        if value > reference * NOISE_FACTOR + noise:
+        if value > reference * NOISE_FACTOR + FAULT_NOISE.get(fault, {}).get(what, noise):
             yield f"{what}: {value:.0f}, against {reference:.0f} {whose}"
