@@ -147,9 +147,7 @@ final class ProcessOutput: ReplicaOutput {
             world.awaitEnds(ofStreamsOn: process)
         case .readinessChanged(let health):
             let wasClosed = exchange(&turnsClientsAway, with: health.turnsClientsAway)
-            if turnsClientsAway, !wasClosed {
-                world.checkClosing(of: process.node, in: health.state)
-            }
+            if turnsClientsAway, !wasClosed { world.checkClosing(of: process) }
         case .movingVote(let member, _): world.checkVoteChange(of: member, by: process)
         case .removed: process.ending = .removed
         case .stopped(let error): process.ending = .failed("\(error)")

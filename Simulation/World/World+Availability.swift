@@ -42,8 +42,11 @@ extension World {
     }
 
     /// Checks a member's decision to turn clients away: it must know that it cannot serve, or not have served lately.
-    func checkClosing(of node: SimulatedNode, in state: ServiceState) {
-        guard state != .outOfSpace, state != .corrupt else { return }
+    func checkClosing(of process: MemberProcess) {
+        let node = process.node
+        // The member's state would show only one of its faults.
+        let status = process.status
+        guard !status.resources.isDiskFull, !status.corruption.hasLocalCorruption else { return }
         let recent = clients.history.operations.reversed().prefix {
             $0.invoked + Self.unservedMicrosecondsMin > now.microseconds
         }
