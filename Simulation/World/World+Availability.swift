@@ -7,7 +7,7 @@ import Raft
 
 extension World {
     /// The time for a member to notice its fault, or for its evidence to expire.
-    private static let noticeMicroseconds: UInt64 = .seconds(20)
+    private static let noticeMicroseconds: UInt64 = .seconds(35)
     /// Somewhat more and less than a request's timeout, because clocks drift.
     static let requestTimeoutMicroseconds: UInt64 = .seconds(8)
     private static let unservedMicrosecondsMin: UInt64 = .seconds(6)

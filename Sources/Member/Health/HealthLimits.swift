@@ -13,6 +13,10 @@ enum HealthLimits {
     /// It covers a failover, and the transfer that bypasses a cut link. It is more than twice `freshness`, so a fault
     /// of the whole cluster ends all evidence before any member acts on it.
     static let tolerance: UInt64 = 3000
+    /// How many request timeouts a member that still receives entries may be behind before it turns clients away.
+    ///
+    /// The TLS handshakes of an API server that is turned away take seconds of a thin link, which the log needs.
+    static let catchUpTimeouts: UInt64 = 3
     /// How long a write may wait for the disk before the member is unfit.
     static let slowDisk: UInt64 = 1000
     /// How long peers must have served before a member leaves its clients to them.

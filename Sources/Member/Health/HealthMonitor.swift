@@ -25,6 +25,8 @@ final class HealthMonitor: ReplicaPart {
     private var leaderContact = Tick(milliseconds: 0)
     /// The commit index, and when it last advanced or had nothing to wait for.
     private var commitProgress = (index: LogIndex.zero, time: Tick(milliseconds: 0))
+    /// The end of the log, and when it last moved.
+    private var logProgress = (index: LogIndex.zero, time: Tick(milliseconds: 0))
 
     init(_ context: ReplicaContext, saver: LogSaver, resources: ResourceMonitor) {
         (self.context, self.saver, self.resources) = (context, saver, resources)
@@ -133,6 +135,7 @@ final class HealthMonitor: ReplicaPart {
         {
             commitProgress = (node.commit, time)
         }
+        if node.last.index != logProgress.index { logProgress = (node.last.index, time) }
         guard let leader = node.leader else { return }
         guard leader != node.id else {
             let quorum = JointQuorum(node.membership)
@@ -155,7 +158,7 @@ final class HealthMonitor: ReplicaPart {
         }
         lag.update(
             applied: status.published.applied, target: leaderApplied, now: time,
-            lagMax: settings.requestTimeoutMilliseconds)
+            lagMax: HealthLimits.catchUpTimeouts * settings.requestTimeoutMilliseconds)
     }
 
     /// How long the oldest linearizable request on this member would have waited by now.
@@ -163,7 +166,11 @@ final class HealthMonitor: ReplicaPart {
 
     /// See `DiversionPolicy.update`; it follows from the symptoms, because a state shows only one of them.
     private var diversionWait: UInt64? {
-        let isOverdue = staleness >= settings.requestTimeoutMilliseconds
+        let timeout = settings.requestTimeoutMilliseconds
+        let isCatchingUp =
+            !health.turnsClientsAway
+            && time.since(min(logProgress.time, leaderContact)) < timeout
+        let isOverdue = staleness >= (isCatchingUp ? HealthLimits.catchUpTimeouts : 1) * timeout
         if isOverdue || status.threads.isReadBlocked || isOutOfSpace { return 0 }
         // These two begin at once, and often end within moments.
         if status.relay.condition.isUnavailable { return HealthLimits.freshness }

@@ -93,6 +93,28 @@ import Testing
         }
     }
 
+    @Test(
+        "a lagging member closes after one timeout without entries, and after three with them",
+        arguments: [(false, 7), (true, 21)] as [(Bool, UInt64)])
+    func thinLink(receivesEntries: Bool, lagSeconds: UInt64) throws {
+        let world = try ClusterWorld(3)
+        let leader = try #require(world.awaitLeader())
+        world.run(milliseconds: 3000)
+        let sick = (leader + 1) % 3
+        let start = world.now
+        var commitTimes: [(index: LogIndex, time: UInt64)] = []
+        while closings(in: world) == 0, world.now < start + 60_000 {
+            world.appendMilliseconds[sick] = receivesEntries ? 3 * (world.now - start) : 60_000
+            _ = world.ask(leader, .put("a", "\(world.now)"))
+            commitTimes.append((world[leader].status.published.applied, world.now))
+            world.run(milliseconds: 250)
+        }
+        #expect(world[sick].status.health.turnsClientsAway)
+        let missing = commitTimes.first { $0.index > world[sick].status.published.applied }
+        let lag = world.now - (try #require(missing)).time
+        #expect((1000 * lagSeconds...1000 * lagSeconds + 2000).contains(lag))
+    }
+
     @Test("the back-off of a leader that fails every 30 s grows, and a long pause resets it")
     func leaderBackoff() {
         var backoff = LeaderBackoff()

@@ -22,6 +22,9 @@ final class ClusterWorld {
     private(set) var now: UInt64 = 1000
     /// Links that drop all messages.
     var cuts: Set<Link> = []
+    /// How long appends take to reach these members, in milliseconds; they stay in order.
+    var appendMilliseconds: [Int: UInt64] = [:]
+    private var delayed: [(to: Int, due: UInt64, message: Message, stamp: SenderStamp?)] = []
     private let adjust: (inout ReplicaSettings) -> Void
     private var starts = 0
     private let clusterID: UInt64
@@ -173,6 +176,10 @@ final class ClusterWorld {
 
     private func exchange() -> Bool {
         var moved = false
+        while let next = delayed.first, next.due <= now {
+            delayed.removeFirst()
+            rigs[next.to]?.replica.received(next.message, stamp: next.stamp)
+        }
         for (place, rig) in rigs.enumerated() {
             guard let rig else { continue }
             rig.turn(at: now)
@@ -226,7 +233,11 @@ final class ClusterWorld {
                 guard let message = fields.message else {
                     preconditionFailure("a message can't be read back")
                 }
-                rig.replica.received(message, stamp: fields.stamp)
+                if let delay = appendMilliseconds[to], case .append = message.body {
+                    delayed.append((to, now + delay, message, fields.stamp))
+                } else {
+                    rig.replica.received(message, stamp: fields.stamp)
+                }
             case .requests(let bytes) where refusesRequests: refuse(bytes, of: from)
             case .requests(let bytes):
                 let list = try WireList<ForwardedRequestFields>(decoding: bytes)
