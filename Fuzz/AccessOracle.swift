@@ -59,7 +59,8 @@ struct AccessOracle {
 
 extension WirePermission {
     fileprivate func holds(_ asked: [UInt8]) -> Bool {
-        let (first, end) = (key.array, rangeEnd.array)
+        let first = key.array
+        let end = rangeEnd.array
         if end.isEmpty { return asked == first }
         guard !asked.lexicographicallyPrecedes(first) else { return false }
         return end == [0] || asked.lexicographicallyPrecedes(end)

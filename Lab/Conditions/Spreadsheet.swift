@@ -24,7 +24,11 @@ enum Spreadsheet {
 
     /// Calls `body` with each row that is not empty, until `body` returns false.
     static func read(_ text: String, delimiter: Character, _ body: (Row) -> Bool) {
-        var (cells, cell, isQuoted, line, firstLine) = ([String](), "", false, 1, 1)
+        var cells = [String]()
+        var cell = ""
+        var isQuoted = false
+        var line = 1
+        var firstLine = 1
         func endCell() {
             let trimmed = trim(cell)
             if delimiter != " " || !trimmed.isEmpty { cells.append(trimmed) }
@@ -32,7 +36,10 @@ enum Spreadsheet {
         }
         func endRow() -> Bool {
             endCell()
-            defer { (cells, firstLine) = ([], line) }
+            defer {
+                cells = []
+                firstLine = line
+            }
             guard cells.contains(where: { !$0.isEmpty }) else { return true }
             return body(Row(line: firstLine, cells: cells))
         }

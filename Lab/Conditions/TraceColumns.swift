@@ -66,7 +66,10 @@ struct TraceColumns {
         guard let latency = find(Self.roundTripNames + Self.oneWayNames),
             let time = find(Self.timeNames)
         else { return nil }
-        (self.delimiter, header, self.time, self.latency) = (delimiter, row, time, latency)
+        self.delimiter = delimiter
+        header = row
+        self.time = time
+        self.latency = latency
         isRoundTrip = Self.roundTripNames.contains(names[latency.index])
     }
 
@@ -142,7 +145,8 @@ struct TraceColumns {
         guard row.cells.count > max(time.index, latency.index) else {
             throw LabError("the row \"\(row.cells.joined(separator: " "))\" has too few cells")
         }
-        let (timeCell, latencyCell) = (row[time.index], row[latency.index])
+        let timeCell = row[time.index]
+        let latencyCell = row[latency.index]
         guard
             let moment = timeCell.contains(":")
                 ? Timestamp.microseconds(of: timeCell, after: previous)

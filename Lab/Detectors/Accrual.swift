@@ -9,7 +9,8 @@ enum Accrual {
     ///
     /// - Parameter tail: the probability of a gap that is longer by that many deviations; phi is `-log10` of it.
     static func deviations(forPhi phi: Double, tail: (Double) -> Double) -> Double {
-        var (low, high) = (0.0, 30.0)
+        var low = 0.0
+        var high = 30.0
         for _ in 0..<50 {
             let middle = (low + high) / 2
             if -log10(tail(middle)) < phi { low = middle } else { high = middle }

@@ -153,7 +153,8 @@ package struct DetectorChoice: Sendable, Equatable {
     private static let etcd: DetectorFactory = { setup in
         var configuration = setup.configuration
         if let ticks = setup.parameter.map({ Int($0.rounded()) }) {
-            (configuration.electionTimeoutTicks, configuration.electionJitterTicks) = (ticks, ticks)
+            configuration.electionTimeoutTicks = ticks
+            configuration.electionJitterTicks = ticks
         }
         return FixedTimeoutDetector(configuration)
     }

@@ -75,7 +75,8 @@ struct DynatuneDetector: FailureDetector {
         timeouts.heartbeat =
             links.lazy.map { $0.tuned?.heartbeat ?? fixed.heartbeat }.min() ?? fixed.heartbeat
         if situation == .following, let tuned = links.first?.tuned {
-            (timeouts.election, timeouts.jitter) = (tuned.election, 0)
+            timeouts.election = tuned.election
+            timeouts.jitter = 0
         }
         return timeouts
     }

@@ -15,7 +15,9 @@ struct Estimate: Equatable {
         guard !values.isEmpty else { return nil }
         let (mean, variance) = Self.moments(values)
         let margin = Self.z * (variance / Double(values.count)).squareRoot()
-        (value, low, high) = (mean, max(0, mean - margin), mean + margin)
+        value = mean
+        low = max(0, mean - margin)
+        high = mean + margin
     }
 
     /// The rate of events that were counted in trials of equal length.
@@ -32,7 +34,9 @@ struct Estimate: Equatable {
             let root = max(0, 1 - 1 / (9 * count) + z / (3 * count.squareRoot()))
             return count * root * root * root * dispersion / (hoursEach * Double(counts.count))
         }
-        (value, low, high) = (mean / hoursEach, bound(events, -Self.z), bound(events + 1, Self.z))
+        value = mean / hoursEach
+        low = bound(events, -Self.z)
+        high = bound(events + 1, Self.z)
     }
 
     private static func moments(_ values: [Double]) -> (mean: Double, variance: Double) {

@@ -17,7 +17,8 @@ final class ArchiveChecker: SimulatedClient {
     private var isStopped = false
 
     init(world: World, number: Int, workload: Workload) {
-        (self.world, interval) = (world, workload["every"])
+        self.world = world
+        interval = workload["every"]
         random = world.clients.randomStream(of: number)
         bucket = SimulatedBucket(world: world, random: RandomStream(seed: random.next(), .clients))
         // Small limits, so that a short run creates and prunes many bases, and batches span files.
@@ -40,7 +41,10 @@ final class ArchiveChecker: SimulatedClient {
         }
     }
 
-    func stop() { (isStopped, bucket.hasFaults) = (true, false) }
+    func stop() {
+        isStopped = true
+        bucket.hasFaults = false
+    }
 
     /// Requires the archive of a healed, idle cluster to reach the final revision.
     func checkFinalRevision() {

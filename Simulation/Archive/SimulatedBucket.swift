@@ -15,7 +15,10 @@ final class SimulatedBucket: ArchiveStore {
     private var folders: [String: [String: [UInt8]]] = [:]
     private var outageEnd = Moment.zero
 
-    init(world: World, random: RandomStream) { (self.world, self.random) = (world, random) }
+    init(world: World, random: RandomStream) {
+        self.world = world
+        self.random = random
+    }
 
     private func checkAvailable() throws(ArchiveError) {
         guard hasFaults else { return }

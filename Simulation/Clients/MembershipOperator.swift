@@ -144,8 +144,10 @@ final class MembershipOperator {
     /// The StatefulSet's current state, as Kubernetes would report it.
     private var declareRequest: DeclareMembersRequest {
         .with {
-            ($0.count, $0.version) = (Int64(desiredCount), version)
-            ($0.statefulSet, $0.firstOrdinalPlusOne) = (Self.statefulSet, 1)
+            $0.count = Int64(desiredCount)
+            $0.version = version
+            $0.statefulSet = Self.statefulSet
+            $0.firstOrdinalPlusOne = 1
         }
     }
 

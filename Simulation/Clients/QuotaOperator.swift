@@ -71,7 +71,8 @@ final class QuotaOperator: SimulatedClient {
         let scope = Self.scopes[random.below(Self.scopes.count)]
         var request = QuotaRequest.empty
         request.action = random.chance(percent: 35) ? .remove : .set
-        (request.rule.prefix, request.rule.isPerChild) = (Bytes(scope.prefix), scope.isPerChild)
+        request.rule.prefix = Bytes(scope.prefix)
+        request.rule.isPerChild = scope.isPerChild
         let minimum: UInt64 = scope == limited ? 1 : 1 << 40
         request.rule.bytesMax = Int64(minimum + random.within(0...20_000))
         request.rule.keysMax =

@@ -100,13 +100,21 @@ extension Compare {
             case .notEqual: .notEqual
             }
         switch operand {
-        case .version(let number): (message.target, message.operand) = (.version, .version(number))
+        case .version(let number):
+            message.target = .version
+            message.operand = .version(number)
         case .createRevision(let number):
-            (message.target, message.operand) = (.create, .createRevision(number))
+            message.target = .create
+            message.operand = .createRevision(number)
         case .modRevision(let number):
-            (message.target, message.operand) = (.mod, .modRevision(number))
-        case .lease(let number): (message.target, message.operand) = (.lease, .lease(number))
-        case .value(let bytes): (message.target, message.operand) = (.value, .value(Bytes(bytes)))
+            message.target = .mod
+            message.operand = .modRevision(number)
+        case .lease(let number):
+            message.target = .lease
+            message.operand = .lease(number)
+        case .value(let bytes):
+            message.target = .value
+            message.operand = .value(Bytes(bytes))
         }
         return message
     }

@@ -140,7 +140,9 @@ final class TreeClient: SimulatedClient {
         case .swap(_, let expected): command.previousValue = Bytes(Array(expected.utf8))
         case .append: command.action = .post
         case .delete: command.action = .delete
-        case .clear: (command.action, command.isRecursive) = (.delete, true)
+        case .clear:
+            command.action = .delete
+            command.isRecursive = true
         case .read: break
         }
         _ = router.changeV2(command, by: client, report)

@@ -48,7 +48,10 @@ struct FaultInjector {
         rate > 0 && draw(below: 1_000_000) < rate
     }
 
-    mutating func noteFlippedBit() { (isSuspect, mayHaveWrongBytes) = (true, true) }
+    mutating func noteFlippedBit() {
+        isSuspect = true
+        mayHaveWrongBytes = true
+    }
 
     func checkPower(_ path: String) throws(DiskError) {
         if isCrashed { throw ScriptedFault.ioError.error(path, "power") }

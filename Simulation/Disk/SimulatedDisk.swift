@@ -137,7 +137,9 @@ private final class SimulatedLock: DiskLock {
     private let generation: Int
 
     init(path: String, disk: SimulatedDisk) {
-        (self.path, self.disk, generation) = (path, disk, disk.generation)
+        self.path = path
+        self.disk = disk
+        generation = disk.generation
     }
 
     deinit {
@@ -153,7 +155,10 @@ private final class SimulatedFile: DiskFile, @unchecked Sendable {
     private let generation: Int
 
     init(path: String, disk: SimulatedDisk, inode: Inode) {
-        (self.path, self.disk, self.inode, generation) = (path, disk, inode, disk.generation)
+        self.path = path
+        self.disk = disk
+        self.inode = inode
+        generation = disk.generation
     }
 
     private func call<Value>(_ body: () throws(DiskError) -> Value) throws(DiskError) -> Value {

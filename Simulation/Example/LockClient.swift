@@ -71,7 +71,9 @@ final class LockClient: SimulatedClient {
     private static let leaseSeconds: Int64 = 2
 
     init(_ world: World, number: Int, _ lock: Lock) {
-        (self.world, self.number, self.lock) = (world, number, lock)
+        self.world = world
+        self.number = number
+        self.lock = lock
     }
 
     /// How much longer the client believes that it holds the lock.

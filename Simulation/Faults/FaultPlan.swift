@@ -346,7 +346,8 @@ final class FaultPlan {
         let delay = world.faultRandom.within(
             0...Self.syncsBeforePowerLoss * process.node.disk.faults.syncMicroseconds)
         process.logStallMicroseconds = delay + .milliseconds(1)
-        let (node, number) = (process.node, process.number)
+        let node = process.node
+        let number = process.number
         world.schedule(after: delay) { [self] in
             guard node.running(number) != nil else { return }
             let loss = world.faultRandom.pick(PowerLoss.allCases) ?? .nothing

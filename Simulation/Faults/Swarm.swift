@@ -118,7 +118,8 @@ enum Swarm {
         if random.chance(percent: 30) { setup.partBytesMax = Int(random.within(1...500)) }
         // The fault `split` needs batches that take several messages.
         if setup.rules.contains(where: { $0.keyword == .split }), random.chance(percent: 50) {
-            (setup.partBytesMax, setup.appendBytesMax) = (Int(random.within(1...500)), 1)
+            setup.partBytesMax = Int(random.within(1...500))
+            setup.appendBytesMax = 1
         }
         // Store values unencoded. A snapshot decodes them, which would change its pages, and `BackupClient` checks that
         // the hash of those pages matches the store's.

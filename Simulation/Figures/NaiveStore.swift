@@ -148,17 +148,22 @@ struct NaiveStore: Hashable {
         var isEqual = false
         switch compare.operand {
         case .version(let given):
-            (isLess, isEqual) = (item?.version ?? 0 < given, item?.version ?? 0 == given)
+            isLess = item?.version ?? 0 < given
+            isEqual = item?.version ?? 0 == given
         case .createRevision(let given):
             let stored = item?.createRevision ?? 0
-            (isLess, isEqual) = (stored < given, stored == given)
+            isLess = stored < given
+            isEqual = stored == given
         case .modRevision(let given):
-            (isLess, isEqual) = (item?.modRevision ?? 0 < given, item?.modRevision ?? 0 == given)
+            isLess = item?.modRevision ?? 0 < given
+            isEqual = item?.modRevision ?? 0 == given
         case .lease(let given):
-            (isLess, isEqual) = (item?.lease ?? 0 < given, item?.lease ?? 0 == given)
+            isLess = item?.lease ?? 0 < given
+            isEqual = item?.lease ?? 0 == given
         case .value(let given):
             guard let item else { return false }
-            (isLess, isEqual) = (item.value.lexicographicallyPrecedes(given), item.value == given)
+            isLess = item.value.lexicographicallyPrecedes(given)
+            isEqual = item.value == given
         }
         switch compare.relation {
         case .equal: return isEqual

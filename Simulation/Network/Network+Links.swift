@@ -177,7 +177,8 @@ extension Network {
         let localMachine = process.node.machine
         guard let other = world.machine(of: member.rawValue), isOpen(from: localMachine, to: other)
         else { return }
-        let (sender, term) = (process.node.identity.member, process.status.raft.term)
+        let sender = process.node.identity.member
+        let term = process.status.raft.term
         let moment = world.now.after(microseconds: latency(from: localMachine, to: other))
         for link in links
         where link.isUp && link.channel == .log && touches(link, localMachine, other) {

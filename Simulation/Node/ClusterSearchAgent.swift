@@ -21,7 +21,10 @@ final class ClusterSearchAgent {
     private static let probeTimeoutMicroseconds: UInt64 = .milliseconds(700)
 
     init(world: World, node: SimulatedNode, search: ClusterSearch, random: RandomStream) {
-        (self.world, self.node, self.search, self.random) = (world, node, search, random)
+        self.world = world
+        self.node = node
+        self.search = search
+        self.random = random
     }
 
     /// Whether this agent is still the machine's running process.
@@ -149,9 +152,9 @@ extension World {
             return false
         }
         let isNew = node.identity != stored.identity
-        (node.identity, node.initialMembers, node.peers) = (
-            stored.identity, stored.initialMembers, stored.peers
-        )
+        node.identity = stored.identity
+        node.initialMembers = stored.initialMembers
+        node.peers = stored.peers
         // Peers that learned of this member before it had a machine can dial it now.
         for other in nodes where isNew {
             guard let process = other.process else { continue }

@@ -356,7 +356,9 @@ extension ReplicaSettings {
             executor.predatesQuotaRules = true
             executor.acceptedFormat = .plain
             readClocks = nil
-            (quorumFirstMilliseconds, leaderPriority, voting) = (0, 0, .fixed)
+            quorumFirstMilliseconds = 0
+            leaderPriority = 0
+            voting = .fixed
         }
 
         fileprivate mutating func apply(
@@ -372,7 +374,8 @@ extension ReplicaSettings {
     /// Applies the settings that all processes of a world share.
     fileprivate mutating func apply(_ setup: WorldSetup, on node: SimulatedNode, in world: World) {
         // Safe because the world runs on one thread and outlives its processes.
-        nonisolated(unsafe) unowned(unsafe) let (node, world) = (node, world)
+        nonisolated(unsafe) unowned(unsafe) let node = node
+        nonisolated(unsafe) unowned(unsafe) let world = world
         readClocks = { node.clocks(at: world.now) }
         constrain(to: setup.memoryBudget(at: node.machine))
         executor.quotaBytes = world.quotaBytes

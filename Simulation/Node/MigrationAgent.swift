@@ -50,7 +50,8 @@ final class MigrationAgent {
             let directory = try DataDirectory(
                 path: MemberProcess.directoryPath, disk: node.disk)
             let files = MigrationFiles(directory)
-            (self.directory, self.files) = (directory, files)
+            self.directory = directory
+            self.files = files
             vote = MigrationVote(
                 identity: etcdData.identity(of: node),
                 voters: etcdData.rows.filter { $0.role == .voter }.map(\.member),
@@ -72,7 +73,10 @@ final class MigrationAgent {
     }
 
     private func restart(after delay: UInt64) {
-        (vote, files, directory, workEnds) = (nil, nil, nil, nil)
+        vote = nil
+        files = nil
+        directory = nil
+        workEnds = nil
         world.schedule(after: delay) { [self] in if node.migration === self { world.start(node) } }
     }
 
@@ -151,7 +155,9 @@ final class MigrationAgent {
 
     /// Ends the migration and restarts the machine as a member.
     func end() {
-        (vote, files, directory) = (nil, nil, nil)
+        vote = nil
+        files = nil
+        directory = nil
         number += 1
         node.disk.processEnded()
         node.migration = nil

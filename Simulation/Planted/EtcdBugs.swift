@@ -14,7 +14,10 @@ public struct EtcdBug: Sendable {
     public let reason: String
 
     private init(_ issue: Int, _ summary: String, _ bugs: [String], reason: String = "") {
-        (self.issue, self.summary, self.bugs, self.reason) = (issue, summary, bugs, reason)
+        self.issue = issue
+        self.summary = summary
+        self.bugs = bugs
+        self.reason = reason
     }
 
     /// All listed bugs, oldest first.

@@ -51,7 +51,8 @@ struct PictureRows {
         }
         bands = seen
         earlierCount = earlier.count
-        (olderCount, laterCount) = (newest.startIndex, shown.count - end)
+        olderCount = newest.startIndex
+        laterCount = shown.count - end
         earlier.forEach { add($0) }
         var rule = violation
         for event in newest {

@@ -32,13 +32,17 @@ package struct TimelinePage {
     package init(
         title: String, verdict: String, lanes: [String], lines: [TraceEvent], bands: [FaultBand]
     ) {
-        (self.title, self.verdict, self.lanes) = (title, verdict, lanes)
-        (self.lines, self.bands) = (lines, bands)
+        self.title = title
+        self.verdict = verdict
+        self.lanes = lanes
+        self.lines = lines
+        self.bands = bands
     }
 
     /// The complete page; a trace is rendered twice, with and without heartbeats, because rows have fixed coordinates.
     package var html: String {
-        let (title, verdict) = (Self.escaped(title), Self.escaped(verdict))
+        let title = Self.escaped(title)
+        let verdict = Self.escaped(verdict)
         var views = view("quiet", hidesHeartbeats: showsTrace)
         if showsTrace {
             views = """
@@ -130,7 +134,8 @@ package struct TimelinePage {
     ) -> [String] {
         var shapes = rows.bands.flatMap { band in band.machines.map { shape(of: band, $0, rows) } }
         for period in rows.leaderPeriods {
-            let (top, bottom) = (y(period.rows.lowerBound), y(period.rows.upperBound))
+            let top = y(period.rows.lowerBound)
+            let bottom = y(period.rows.upperBound)
             shapes.append(line("reign", x(period.machine), top, x(period.machine), bottom))
         }
         if let row = rows.violationRow {
@@ -150,7 +155,8 @@ package struct TimelinePage {
             shapes.append(line("rule", 0, rule, x(lanes), rule))
         }
         for (event, row) in rows.arrivals {
-            let (from, to) = (x(Int(event.first)), x(event.node))
+            let from = x(Int(event.first))
+            let to = x(event.node)
             // Arrivals have no row, so the arrow ends between two rows.
             let end = y(row) - rowHeight / 2
             if let origin = rows.origin(of: event) {

@@ -36,8 +36,13 @@ package struct TraceEvent {
         time: Moment, kind: TraceKind, node: Int, first: UInt64, second: UInt64, text: String,
         message: UInt32
     ) {
-        (self.time, self.kind, self.node) = (time, kind, node)
-        (self.first, self.second, self.text, self.message) = (first, second, text, message)
+        self.time = time
+        self.kind = kind
+        self.node = node
+        self.first = first
+        self.second = second
+        self.text = text
+        self.message = message
     }
 }
 
@@ -49,7 +54,10 @@ package struct FaultBand {
     package var to: Moment
 
     package init(name: String, machines: [Int], from: Moment, to: Moment) {
-        (self.name, self.machines, self.from, self.to) = (name, machines, from, to)
+        self.name = name
+        self.machines = machines
+        self.from = from
+        self.to = to
     }
 }
 

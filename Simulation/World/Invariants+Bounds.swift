@@ -20,7 +20,8 @@ extension Invariants {
     /// Fails if a member holds more than its memory budget allows.
     func checkMemory(_ process: MemberProcess) {
         guard let limits = world.setup.memoryLimits else { return }
-        let (budget, clients) = (process.settings.memory, process.clientMemory)
+        let budget = process.settings.memory
+        let clients = process.clientMemory
         // Usage may exceed the capacity, because each event loop may have started one watch step and one list step when
         // memory ran out. A list step counts twice: it fills one part of the response and allocates the next.
         let excess =

@@ -98,7 +98,8 @@ extension Invariants {
 
     /// Checks that election timeouts are randomized, which resolves split votes (Raft paper section 5.2).
     func checkTimeout(_ process: MemberProcess) {
-        let (timeout, term) = (process.replica.node.electionTimeout, process.replica.node.term)
+        let timeout = process.replica.node.electionTimeout
+        let term = process.replica.node.term
         guard !timeouts.record(timeout, term: term) else { return }
         world.fail(
             "election timeouts differ",

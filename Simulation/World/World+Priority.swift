@@ -15,9 +15,8 @@ extension World {
         func priority(_ node: SimulatedNode?) -> Int32 {
             node?.process?.settings.leaderPriority ?? .min
         }
-        let (unit, highest) = (
-            UInt64.milliseconds(Self.preferenceMilliseconds), votingNodes.map(priority).max()
-        )
+        let unit = UInt64.milliseconds(Self.preferenceMilliseconds)
+        let highest = votingNodes.map(priority).max()
         // The faults may have left the longest backoff, also on a member that is elected later.
         run(until: now.after(microseconds: 200 * unit)) {
             priority(clients.operators.leader) == highest
@@ -44,9 +43,8 @@ extension World {
     private func requireNoAttempt(by node: SimulatedNode, for microseconds: UInt64, _ when: String)
     {
         guard let process = node.process else { return }
-        let (term, count) = (
-            process.status.raft.term, process.replica.transfer.preference.attemptCount
-        )
+        let term = process.status.raft.term
+        let count = process.replica.transfer.preference.attemptCount
         let hasAttempted = { process.replica.transfer.preference.attemptCount > count }
         run(until: now.after(microseconds: microseconds)) {
             hasAttempted() || process.status.raft.term != term

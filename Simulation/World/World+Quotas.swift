@@ -36,7 +36,8 @@ extension World {
     }
 
     private func compare(_ usage: QuotaUsage, with model: QuotaModel, on node: SimulatedNode) {
-        let (prefix, isPerChild) = (usage.rule.prefix.array, usage.rule.isPerChild)
+        let prefix = usage.rule.prefix.array
+        let isPerChild = usage.rule.isPerChild
         let expected = model.accounts(under: prefix, isPerChild: isPerChild)
         let used = usage.accounts.filter { $0.bytes != 0 || $0.keys != 0 || $0.currentBytes != 0 }
         let listed = used.sorted { $0.prefix < $1.prefix }

@@ -10,7 +10,8 @@ extension Range where Bound: FixedWidthInteger {
     package func partitionPoint<Failure: Error>(
         _ isBefore: (Bound) throws(Failure) -> Bool
     ) throws(Failure) -> Bound {
-        var (low, high) = (lowerBound, upperBound)
+        var low = lowerBound
+        var high = upperBound
         while low < high {
             // This is the mean of `low` and `last`, rounded down. Their sum or their difference could overflow.
             let last = high &- 1

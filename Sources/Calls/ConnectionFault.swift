@@ -49,6 +49,7 @@ package struct ConnectionFailure: Equatable, Sendable, CustomStringConvertible {
     package let description: String
 
     package init(_ fault: ConnectionFault, _ description: String) {
-        (self.fault, self.description) = (fault, description)
+        self.fault = fault
+        self.description = description
     }
 }

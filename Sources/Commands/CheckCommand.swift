@@ -50,9 +50,8 @@ enum CheckCommand {
             throw .usage((["\(member.source): \(error)"] + syntaxErrors).joined(separator: "; "))
         }
         member.enterDirectory()
-        var (errors, warnings) = (
-            syntaxErrors + errors(of: loaded.configuration, member), loaded.warnings
-        )
+        var errors = syntaxErrors + errors(of: loaded.configuration, member)
+        var warnings = loaded.warnings
         warnings += loaded.configuration.unsupportedSettings.map {
             "\($0.setting) is refused at a first start: \($0.reason)"
         }

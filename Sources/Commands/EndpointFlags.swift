@@ -51,9 +51,9 @@ struct EndpointFlags {
             return nodes == nil ? ProcessArguments.environment[variable] : nil
         }
         func text(_ name: String) -> String { given(name) ?? flags.text(name) }
-        (tls.trustedCAFile, tls.certificateFile, tls.keyFile) = (
-            text("cacert"), text("cert"), text("key")
-        )
+        tls.trustedCAFile = text("cacert")
+        tls.certificateFile = text("cert")
+        tls.keyFile = text("key")
         guard tls.certificateFile.isEmpty == tls.keyFile.isEmpty else {
             throw .usage(
                 nodes == nil
@@ -66,7 +66,8 @@ struct EndpointFlags {
         tls.skipsVerification = skips
         if nodes != nil, tls.trustedCAFile.isEmpty {
             // k8s-dqlite's nodes share a self-signed certificate, which is its own CA.
-            (tls.trustedCAFile, tls.checksHost) = (tls.certificateFile, false)
+            tls.trustedCAFile = tls.certificateFile
+            tls.checksHost = false
         }
         if nodes == nil, given("endpoints") == nil, let member = LocalMember.find() {
             applyDefaults(member)
@@ -76,7 +77,10 @@ struct EndpointFlags {
         let (name, typed) = text("user").splitOnce(at: ":")
         guard !name.isEmpty else { return }
         let password = typed ?? given("password") ?? Self.promptForPassword(of: name)
-        login = .with { ($0.name, $0.password) = (name, password) }
+        login = .with {
+            $0.name = name
+            $0.password = password
+        }
     }
 
     /// Uses the administrator's files in the output of `martlet init`, whatever the environment says.
@@ -85,9 +89,8 @@ struct EndpointFlags {
     init(administratorOf folder: ClusterFolder, endpoints: String) throws(CommandError) {
         let holder = ClusterFolder.Holder(name: ClusterFolder.administrator, member: nil)
         tls.trustedCAFile = folder.caFile
-        (tls.certificateFile, tls.keyFile) = (
-            folder.certificateFile(of: holder), folder.keyFile(of: holder)
-        )
+        tls.certificateFile = folder.certificateFile(of: holder)
+        tls.keyFile = folder.keyFile(of: holder)
         urls =
             try endpoints.isEmpty
             ? folder.holders().compactMap(\.member?.client)
@@ -105,7 +108,8 @@ struct EndpointFlags {
     /// A copy of these settings that falls back on the local member's peers.
     var addingGuessedURLs: EndpointFlags {
         var all = self
-        (all.urls, all.guessedURLs) = (urls + guessedURLs, [])
+        all.urls = urls + guessedURLs
+        all.guessedURLs = []
         return all
     }
 
@@ -155,14 +159,12 @@ struct EndpointFlags {
         let folder =
             settings.caDirectory.isEmpty ? nil : CAFolder(member.path(settings.caDirectory))
         if tls.certificateFile.isEmpty, settings.requiresClientCertificate {
-            (tls.certificateFile, tls.keyFile) = (
-                member.path(settings.certFile), member.path(settings.keyFile)
-            )
+            tls.certificateFile = member.path(settings.certFile)
+            tls.keyFile = member.path(settings.keyFile)
             // The administrator's certificate exists once the member has the CA's key.
             if let folder, InputFile.isFile(folder.certificateFile(of: .admin)) {
-                (tls.certificateFile, tls.keyFile) = (
-                    folder.certificateFile(of: .admin), folder.keyFile(of: .admin)
-                )
+                tls.certificateFile = folder.certificateFile(of: .admin)
+                tls.keyFile = folder.keyFile(of: .admin)
             }
         }
         // A list that has this member is newer than the flags, unless all members have moved.
@@ -217,7 +219,8 @@ struct EndpointFlags {
     /// A copy of these settings for another cluster.
     func replacingEndpoints(with text: String) throws(CommandError) -> EndpointFlags {
         var other = self
-        (other.urls, other.guessedURLs) = (try parse(MemberSeeds.words(of: text)), [])
+        other.urls = try parse(MemberSeeds.words(of: text))
+        other.guessedURLs = []
         other.allowsPlainLogin = other.urls.contains { $0.scheme == .http }
         return other
     }
@@ -225,7 +228,8 @@ struct EndpointFlags {
     /// A copy of these settings with `url` as the only endpoint, such as a URL from the member list.
     func only(_ url: EndpointURL) -> EndpointFlags {
         var one = self
-        (one.urls, one.guessedURLs) = ([url], [])
+        one.urls = [url]
+        one.guessedURLs = []
         return one
     }
 

@@ -100,7 +100,10 @@ enum FormatCommand {
                     reason: "etcdserver: permission denied: the role root is needed")
             }
             // An older member may have been cut off from a format 2 cluster. Rule that out with a linearizable read.
-            let probe = RangeRequest.with { ($0.key, $0.countOnly) = (Bytes([0]), true) }
+            let probe = RangeRequest.with {
+                $0.key = Bytes([0])
+                $0.countOnly = true
+            }
             let _: ReceivedHeaderResponse = try cluster.attempt(.range, probe.encoded())
             return nil
         }

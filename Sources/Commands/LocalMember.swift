@@ -108,7 +108,8 @@ struct LocalMember {
 
     private static func read(_ files: [String], in directory: String, as user: String) -> Self {
         var variables: [String: String] = [:]
-        var (sources, errors): ([String], [String]) = ([], [])
+        var sources: [String] = []
+        var errors: [String] = []
         let present = files.filter { access($0, F_OK) == 0 || errno == EACCES }
         for file in present {
             do throws(ConfigurationError) {

@@ -8,7 +8,8 @@ enum SecretInput {
     /// - Parameter path: "-" for standard input.
     static func read(_ path: String, flag: String, bytesMax: Int) throws(CommandError) -> String {
         let descriptor = path == "-" ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC)
-        var (bytes, chunk) = ([UInt8](), [UInt8](repeating: 0, count: bytesMax))
+        var bytes = [UInt8]()
+        var chunk = [UInt8](repeating: 0, count: bytesMax)
         let isTerminal = descriptor >= 0 && isatty(descriptor) == 1
         if isTerminal { Console.write(Array("--\(flag): ".utf8), to: STDERR_FILENO) }
         while bytes.count <= bytesMax {

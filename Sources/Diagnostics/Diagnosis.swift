@@ -82,8 +82,11 @@ package struct Finding {
     package var since: Int64?
 
     init(_ kind: Kind, _ impact: Impact, _ summary: String, evidence: [String], fix: String) {
-        (self.kind, self.impact, self.summary) = (kind, impact, summary)
-        (self.evidence, self.fix) = (evidence, fix)
+        self.kind = kind
+        self.impact = impact
+        self.summary = summary
+        self.evidence = evidence
+        self.fix = fix
     }
 
     package var severity: String { impact == .critical ? "critical" : "warning" }

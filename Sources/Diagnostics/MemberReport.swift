@@ -130,7 +130,9 @@ package struct MemberReport: FieldMessage {
     }
 
     package init(id: UInt64 = 0, clusterID: UInt64 = 0, archive: ArchiveProgress? = nil) {
-        (self.id, self.clusterID, self.archive) = (id, clusterID, archive)
+        self.id = id
+        self.clusterID = clusterID
+        self.archive = archive
     }
 
     package static var empty: Self { Self() }
@@ -255,14 +257,16 @@ package struct LinkReport: FieldMessage {
     package var failure: ConnectionFailure? {
         get { ConnectionFailure(reported: failureText, faultName: faultName) }
         set {
-            (failureText, faultName) = (newValue?.description ?? "", newValue?.fault.rawValue ?? "")
+            failureText = newValue?.description ?? ""
+            faultName = newValue?.fault.rawValue ?? ""
         }
     }
 
     package var isWorking: Bool { isConnected && !isUnresponsive }
 
     package init(member: UInt64 = 0, isConnected: Bool = false) {
-        (self.member, self.isConnected) = (member, isConnected)
+        self.member = member
+        self.isConnected = isConnected
     }
 
     package static var empty: Self { Self() }

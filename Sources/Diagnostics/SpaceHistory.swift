@@ -29,7 +29,8 @@ package struct SpaceHistory: Sendable {
     private var disks: [DiskReport] = []
 
     package init(quotaBytes: Int64?, compactsAutomatically: Bool) {
-        (self.quotaBytes, self.compactsAutomatically) = (quotaBytes, compactsAutomatically)
+        self.quotaBytes = quotaBytes
+        self.compactsAutomatically = compactsAutomatically
     }
 
     /// Adds a sample; `seconds` is monotonic, and `disks` has the same directories each time.
@@ -75,15 +76,18 @@ package struct SpaceHistory: Sendable {
     /// Growth is steady if the peak usage rose by similar amounts in each of the last two periods, and by more than
     /// usage has ever fallen. Neither a single step nor the rising edge of a sawtooth does that.
     private func forecast(_ usage: [Double], limit: Double, periods: [Int]) -> Forecast? {
-        var (highest, largestFall) = (-Double.infinity, 0.0)
+        var highest = -Double.infinity
+        var largestFall = 0.0
         for bytes in usage {
             highest = max(highest, bytes)
             largestFall = max(largestFall, highest - bytes)
         }
         for period in periods where usage.count > 2 * period {
             let peaks = [2, 1, 0].compactMap { usage.dropLast($0 * period).suffix(period).max() }
-            let (earlier, later) = (peaks[1] - peaks[0], peaks[2] - peaks[1])
-            let (smaller, grown) = (min(earlier, later), earlier + later)
+            let earlier = peaks[1] - peaks[0]
+            let later = peaks[2] - peaks[1]
+            let smaller = min(earlier, later)
+            let grown = earlier + later
             guard smaller > largestFall, smaller >= grown / 4 else { continue }
             let last = samples.count - 1
             let observed = samples[last].seconds - samples[last - 2 * period].seconds

@@ -18,9 +18,8 @@ extension Survey {
             // Otherwise the URL may be just another spelling, and the member is cut off for a different reason.
             !seen.isEmpty || links.allSatisfy({ $0.failure?.fault == .refused })
         else { return nil }
-        let (listed, new) = (
-            member.row.peerURLs.joined(separator: ","), urls.joined(separator: ",")
-        )
+        let listed = member.row.peerURLs.joined(separator: ",")
+        let new = urls.joined(separator: ",")
         let command =
             "\"etcdctl member update \(member.row.id.idText) --peer-urls=\(new.shellWord)\""
         return Finding(
@@ -58,9 +57,10 @@ extension Survey {
             else { return nil }
             // A member that waits for its snapshot does not know the members that were added after it.
             if to.report?.awaitsSnapshot == true, link.failure?.fault == .rejected { return nil }
-            (self.from, self.to, self.link, isWorking) = (
-                from.name, to, link, report.reaches(to.row.id)
-            )
+            self.from = from.name
+            self.to = to
+            self.link = link
+            isWorking = report.reaches(to.row.id)
             let trial = report.restart?.connection(to: to.row.id)?.redialFailure
             // Only the trial connection tests large packets.
             let prefersTrial =

@@ -104,7 +104,8 @@ extension Survey {
 
     private var standbyPhase: Finding? {
         guard let (member, report) = standby else { return nil }
-        let (record, failure) = (report.record, report.failure.isEmpty ? [] : [report.failure])
+        let record = report.record
+        let failure = report.failure.isEmpty ? [] : [report.failure]
         switch record.phase {
         case .copying:
             return Finding(

@@ -20,7 +20,10 @@ package struct Survey {
             url: EndpointURL, reports: [MemberReport] = [], failure: ConnectionFailure? = nil,
             isGiven: Bool = false
         ) {
-            (self.url, self.reports, self.failure, self.isGiven) = (url, reports, failure, isGiven)
+            self.url = url
+            self.reports = reports
+            self.failure = failure
+            self.isGiven = isGiven
         }
     }
 

@@ -160,7 +160,8 @@ extension QuotaRule {
     ) -> QuotaResource? {
         func exceeds(_ resource: QuotaResource, ignoring ignored: Int64 = 0) -> Bool {
             guard let (counted, limit) = usage(of: resource, in: account) else { return false }
-            let (used, added) = (counted - ignored, demand.amount(of: resource))
+            let used = counted - ignored
+            let added = demand.amount(of: resource)
             guard added > 0, used + added > limit else { return false }
             let end = headroomEnd(of: resource, in: account)
             return !demand.mayUseHeadroom || (isOneRequest ? used >= end : used + added > end)

@@ -34,7 +34,8 @@ package enum JSONText {
     ) {
         // Appending to an array costs more than escaping, so the output is collected in a buffer.
         withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 1024) { buffer in
-            var (count, position) = (0, 0)
+            var count = 0
+            var position = 0
             func write(_ byte: UInt8) {
                 buffer[count] = byte
                 count += 1
@@ -61,7 +62,8 @@ package enum JSONText {
     private static let escapeBytesMax = 6
 
     private static func firstScalar(of text: Slice<UnsafeBufferPointer<UInt8>>) -> Unicode.Scalar? {
-        var (parser, bytes) = (UTF8.ForwardParser(), text.makeIterator())
+        var parser = UTF8.ForwardParser()
+        var bytes = text.makeIterator()
         guard case .valid(let encoded) = parser.parseScalar(from: &bytes) else { return nil }
         return UTF8.decode(encoded)
     }

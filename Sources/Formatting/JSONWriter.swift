@@ -11,7 +11,8 @@ package struct JSONWriter {
 
     /// - Parameter textBytesMax: a longer `String` is truncated at a scalar boundary and ends with "…(cut)".
     package init(_ style: JSONText.Style = .minimal, textBytesMax: Int = .max) {
-        (self.style, self.textBytesMax) = (style, textBytesMax)
+        self.style = style
+        self.textBytesMax = textBytesMax
     }
 
     package mutating func beginObject(_ name: String? = nil) { begin("{", named: name) }

@@ -11,13 +11,18 @@ package struct UTCTime: CustomStringConvertible {
     /// Takes a time since 1970.
     package init(seconds: Int64 = 0, nanoseconds: Int64 = 0) {
         let (carry, fraction) = Self.divide(nanoseconds, by: 1_000_000_000)
-        (self.seconds, self.nanoseconds) = (seconds + carry, fraction)
+        self.seconds = seconds + carry
+        self.nanoseconds = fraction
     }
 
     package var description: String {
         var bytes: [UInt8] = []
-        var (digits, rest) = (9, nanoseconds)
-        while digits > 0, rest % 10 == 0 { (digits, rest) = (digits - 1, rest / 10) }
+        var digits = 9
+        var rest = nanoseconds
+        while digits > 0, rest % 10 == 0 {
+            digits = digits - 1
+            rest = rest / 10
+        }
         append(to: &bytes, fractionDigits: digits)
         return String(decoding: bytes, as: UTF8.self)
     }

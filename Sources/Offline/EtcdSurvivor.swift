@@ -52,7 +52,8 @@ package struct EtcdSurvivor {
             ?? MigrationState(member.outline)
         // Prefer an existing image: one fetched from a peer is ahead of this log, and a cluster may already use it.
         let image = if let held = state.image { held } else { try files.makeImage(of: member) }
-        (state.image, state.finalDigest) = (image, image.digest)
+        state.image = image
+        state.finalDigest = image.digest
         try withStorageErrors(in: path) { () throws(StorageError) in try files.save(state) }
         var generator = SystemRandomNumberGenerator()
         try files.install(

@@ -31,7 +31,8 @@ package final class HistoryBatches {
         if changes >= Self.changesMax || bytes >= Self.bytesMax {
             try tables.commit()
             try tables.begin()
-            (changes, bytes) = (0, 0)
+            changes = 0
+            bytes = 0
         }
         try withStorageErrors(in: tables.path) { () throws(StorageError) in try change(writer) }
         changes += 1

@@ -84,7 +84,8 @@ package struct RevisionBump: Equatable {
     package var marksCompacted = false
 
     package init(amount: Int64 = 0, marksCompacted: Bool = false) {
-        (self.amount, self.marksCompacted) = (amount, marksCompacted)
+        self.amount = amount
+        self.marksCompacted = marksCompacted
     }
 
     /// The recommended bump, which lets clients notice that writes may have been lost.

@@ -95,7 +95,8 @@ package final class StoreBuilder: TableTarget {
         try opened.finishRecovery()
         index = opened.committedState.index
         let connection = try opened.openWriter()
-        (pages, writer) = (opened, connection)
+        pages = opened
+        writer = connection
         return (opened, connection)
     }
 

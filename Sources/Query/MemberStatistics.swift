@@ -13,7 +13,8 @@ package struct MemberStatistics: Sendable {
         package let user: String
 
         package init(address: String, user: String) {
-            (self.address, self.user) = (address, user)
+            self.address = address
+            self.user = user
         }
     }
 

@@ -29,7 +29,8 @@ package final class QuerySlots: Sendable {
         statistics: @escaping @Sendable () -> MemberStatistics = { MemberStatistics() }
     ) {
         self.memoryBytesMax = memoryBytesMax
-        (self.makeWorker, self.statistics) = (makeWorker, statistics)
+        self.makeWorker = makeWorker
+        self.statistics = statistics
     }
 
     /// Whether no query is running.
@@ -67,7 +68,9 @@ package final class Query: @unchecked Sendable {
         memoryBytesMax: Int = memoryBytesMax
     ) throws(QueryFailure) {
         pages = try Self.admit(to: slots, store)
-        (self.sql, self.slots, self.memoryBytesMax) = (sql, slots, memoryBytesMax)
+        self.sql = sql
+        self.slots = slots
+        self.memoryBytesMax = memoryBytesMax
         worker = slots.makeWorker?()
     }
 

@@ -34,7 +34,8 @@ final class QueryEngine: QueryExecution {
 
     /// - Parameter shouldContinue: polled while SQLite works; false fails the query as stopped.
     init(_ job: QueryJob, on source: any PageSource, shouldContinue: @escaping () -> Bool) {
-        (self.job, self.shouldContinue) = (job, shouldContinue)
+        self.job = job
+        self.shouldContinue = shouldContinue
         pages = ReadAhead(source)
         allowance = MemoryAllowance(byteCount: job.memoryBytesMax)
     }

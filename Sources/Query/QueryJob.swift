@@ -48,7 +48,9 @@ extension QueryJob {
     }
 
     private mutating func addClient(_ reader: inout ProtoReader) throws(WireError) {
-        var (address, user, counts) = ("", "", MemberStatistics.Counts.zero)
+        var address = ""
+        var user = ""
+        var counts = MemberStatistics.Counts.zero
         while let field = try reader.nextField() {
             switch field.number {
             case 1...4: counts[Int(field.number) - 1] = try reader.int64(field)

@@ -22,13 +22,14 @@ package enum ReadableText {
             let isPlain: Bool
             switch parser.parseScalar(from: &source) {
             case .emptyInput: return text
-            case .error(let count): (length, isPlain) = (count, false)
+            case .error(let count):
+                length = count
+                isPlain = false
             case .valid(let encoded):
                 let scalar = UTF8.decode(encoded)
                 let isLineBreakOrTab = scalar == "\n" || scalar == "\r" || scalar == "\t"
-                (length, isPlain) = (
-                    encoded.count, isLineBreakOrTab ? keepsLines : !isControl(scalar)
-                )
+                length = encoded.count
+                isPlain = isLineBreakOrTab ? keepsLines : !isControl(scalar)
             }
             for byte in bytes[offset..<(offset + length)] {
                 if isPlain {

@@ -46,7 +46,8 @@ extension Functions {
 
     private static func replace(_ context: OpaquePointer?, _ values: Values?) {
         guard let values, validateArguments(context, values, 3) else { return }
-        let (part, replacement) = (bytes(values[1]), bytes(values[2]))
+        let part = bytes(values[1])
+        let replacement = bytes(values[2])
         guard !part.isEmpty else { return sqlite3_result_value(context, values[0]) }
         // sqlite3_str enforces the length limit, and its memory counts toward SQLite's limit.
         let result = sqlite3_str_new(sqlite3_context_db_handle(context))
@@ -62,7 +63,8 @@ extension Functions {
             rest = UnsafeRawBufferPointer(rebasing: rest[(offset + part.count)...])
         }
         append(rest)
-        let (code, count) = (sqlite3_str_errcode(result), sqlite3_str_length(result))
+        let code = sqlite3_str_errcode(result)
+        let count = sqlite3_str_length(result)
         let text = sqlite3_str_finish(result)
         defer { sqlite3_free(text) }
         guard code == SQLITE_OK else { return sqlite3_result_error_code(context, code) }
@@ -72,7 +74,8 @@ extension Functions {
     private static func trim(_ context: OpaquePointer?, _ values: Values?) {
         guard let values, validateArguments(context, values, 2) else { return }
         let ends = Int(bitPattern: sqlite3_user_data(context))
-        var (text, rest) = (bytes(values[0])[...], bytes(values[1])[...])
+        var text = bytes(values[0])[...]
+        var rest = bytes(values[1])[...]
         var trimSet: Set<[UInt8]> = []
         while !rest.isEmpty {
             let end = rest.dropFirst().firstIndex(where: isLeadByte) ?? rest.endIndex

@@ -31,7 +31,10 @@ struct View: Sendable {
             needs neededTable: String? = nil
         ) {
             self.neededTable = neededTable
-            (self.name, self.type, self.expression, self.lookup) = (name, type, expression, lookup)
+            self.name = name
+            self.type = type
+            self.expression = expression
+            self.lookup = lookup
         }
     }
 

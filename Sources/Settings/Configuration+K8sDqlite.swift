@@ -24,7 +24,8 @@ extension Configuration {
         k8sDqlite flags: CommandLineFlags, environment: [String: String],
         readFile: (String) throws(ConfigurationError) -> String?
     ) throws(ConfigurationError) -> Outcome {
-        var (own, others) = (GivenSettings(), GivenSettings())
+        var own = GivenSettings()
+        var others = GivenSettings()
         for item in flags.items {
             let label = "--\(item.name)"
             if let flag = FlagTable.k8sDqlite.first(where: { $0.name == item.name }) {
@@ -93,13 +94,15 @@ extension Configuration {
         }
         name = address
         dataDirectory = settings.dataDirectory
-        (listenPeerURLs, initialAdvertisePeerURLs) = ([url], [url])
+        listenPeerURLs = [url]
+        initialAdvertisePeerURLs = [url]
         if settings.isSecure {
             peerTLS = PeerTLSSettings(
                 sharedCertFile: settings.certificateFile, keyFile: settings.keyFile)
         }
         if let listen = settings.listenURL {
-            (listenClientURLs, advertiseClientURLs) = ([listen], [listen])
+            listenClientURLs = [listen]
+            advertiseClientURLs = [listen]
         }
         if settings.servesMetrics, let url = settings.metricsURL { listenMetricsURLs.append(url) }
         if others.setting("max-request-bytes") == nil {

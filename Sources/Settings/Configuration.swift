@@ -262,7 +262,8 @@ package struct InitialMember: Hashable, Sendable {
     package var peerURLs: [EndpointURL]
 
     package init(name: String, peerURLs: [EndpointURL]) {
-        (self.name, self.peerURLs) = (name, peerURLs)
+        self.name = name
+        self.peerURLs = peerURLs
     }
 }
 

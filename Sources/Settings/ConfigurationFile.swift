@@ -62,7 +62,8 @@ package struct ConfigurationFile {
     private func inOrder(
         _ members: [(key: YAML, value: YAML)]
     ) throws(ConfigurationError) -> [(key: String, value: YAML)] {
-        var (merged, own): ([(key: String, value: YAML)], [(key: String, value: YAML)]) = ([], [])
+        var merged: [(key: String, value: YAML)] = []
+        var own: [(key: String, value: YAML)] = []
         for (key, value) in members {
             guard let word = key.text else {
                 throw .file(path: path, problem: "a key is not a string")

@@ -40,8 +40,12 @@ package struct PeerTLSSettings: Equatable, Sendable {
 
     /// Uses one certificate for all members, in both directions.
     init(sharedCertFile: String, keyFile: String) {
-        (certFile, self.keyFile, trustedCAFile) = (sharedCertFile, keyFile, sharedCertFile)
-        (isShared, clientCertAuth, skipsClientSANVerification) = (true, true, true)
+        certFile = sharedCertFile
+        self.keyFile = keyFile
+        trustedCAFile = sharedCertFile
+        isShared = true
+        clientCertAuth = true
+        skipsClientSANVerification = true
     }
 
     /// Whether both a certificate and its key are set.

@@ -31,7 +31,9 @@ extension Rotation {
             throw formatError
         }
         guard case .mapping(let members)? = root else { throw formatError }
-        var (mebibytes, backups, days) = (0, 0, 0)
+        var mebibytes = 0
+        var backups = 0
+        var days = 0
         var ineffective: [String] = []
         for (name, value) in members {
             switch name.text?.lowercased() {

@@ -21,7 +21,9 @@ package struct StorageFolder: Equatable, Sendable {
         package var role: Int
 
         package init(id: UInt64, address: String, role: Int) {
-            (self.id, self.address, self.role) = (id, address, role)
+            self.id = id
+            self.address = address
+            self.role = role
         }
 
         /// The node as YAML; all lines but the first are prefixed with `indent`.

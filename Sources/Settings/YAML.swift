@@ -78,7 +78,8 @@ private struct YAMLReader {
     private static let heightMax = 100
 
     init(parser: UnsafeMutablePointer<yaml_parser_t>, bytes: UnsafeBufferPointer<UInt8>) {
-        (self.parser, self.bytes) = (parser, bytes)
+        self.parser = parser
+        self.bytes = bytes
     }
 
     mutating func document(isOnly: Bool) throws(YAML.Problem) -> YAML? {
@@ -106,14 +107,16 @@ private struct YAMLReader {
             guard let tree = anchors[name] else { throw problem("undefined anchor &\(name)") }
             return tree
         case .list(let anchor):
-            var (items, height): ([YAML], Int) = ([], 0)
+            var items: [YAML] = []
+            var height: Int = 0
             while let item = try child(depth: depth) {
                 items.append(item.value)
                 height = max(height, item.height)
             }
             return named(anchor, (.list(items), try checkedIncrement(height)))
         case .mapping(let anchor):
-            var (members, height): ([(key: YAML, value: YAML)], Int) = ([], 0)
+            var members: [(key: YAML, value: YAML)] = []
+            var height: Int = 0
             var indexesByKey: [String: Int] = [:]
             while let key = try child(depth: depth), let value = try child(depth: depth) {
                 height = max(height, key.height, value.height)

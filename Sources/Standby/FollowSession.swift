@@ -50,11 +50,15 @@ final class FollowSession: UrgentWork {
         at header: ResponseHeader,
         _ comparison: Comparison
     ) throws(StandbyFailure) {
-        (self.store, self.source, self.events, self.comparison) = (
-            store, source, events, comparison
-        )
-        (clusterID, started, lastChange) = (header.clusterID, store.host.now, store.host.now)
-        (leases, users) = (LeaseMirror(store, source), UserMirror(store, source))
+        self.store = store
+        self.source = source
+        self.events = events
+        self.comparison = comparison
+        clusterID = header.clusterID
+        started = store.host.now
+        lastChange = store.host.now
+        leases = LeaseMirror(store, source)
+        users = UserMirror(store, source)
         try store.follow(header)
         store.urgentWork = self
     }
@@ -66,7 +70,8 @@ final class FollowSession: UrgentWork {
         guard now >= checkBackoff.nextAttempt else { return try receive(within: .max) }
         do throws(StandbyFailure) {
             try runChecks()
-            (checkBackoff, checkFailure) = (Backoff(), nil)
+            checkBackoff = Backoff()
+            checkFailure = nil
         } catch {
             guard store.record.relays, error.isTransient,
                 checkBackoff.failureCount < Self.checkFailuresMax
@@ -175,7 +180,8 @@ final class FollowSession: UrgentWork {
         guard let last = changes.last?.record.revision.main else {
             return events.responseCount > responseCount
         }
-        (lastChange, store.stallCount) = (now, 0)
+        lastChange = now
+        store.stallCount = 0
         try leases.note(changes)
         // A forced promotion should find the right TTL for every key, unless clients wait for that.
         if !store.record.relays { try leases.readUnread() }
@@ -199,7 +205,8 @@ final class FollowSession: UrgentWork {
 
     @discardableResult
     private func probe() throws(StandbyFailure) -> ResponseHeader {
-        let (probe, header) = (Heartbeat.Probe(store), try source.header())
+        let probe = Heartbeat.Probe(store)
+        let header = try source.header()
         source.heartbeat.isRefused = false
         try note(header, for: probe)
         return header
@@ -217,7 +224,8 @@ final class FollowSession: UrgentWork {
         try store.follow(header)
         if probes.count == Self.probesMax { probes.removeLast() }
         probes.append((probe.sent, header.revision, probe.barrier))
-        (hasProbed, store.progress.sourceRevision) = (true, header.revision)
+        hasProbed = true
+        store.progress.sourceRevision = header.revision
         #if SIMULATION
             if StandbyBug.barrierPassedEarly.isPlanted {
                 try store.apply(.passBarrier(probe.barrier))

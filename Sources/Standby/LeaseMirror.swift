@@ -17,7 +17,8 @@ final class LeaseMirror {
     private(set) var schedule = Schedule(milliseconds: 5000, pauseFactor: 50)
 
     init(_ store: StandbyStore, _ source: SourceClient) {
-        (self.store, self.source) = (store, source)
+        self.store = store
+        self.source = source
     }
 
     /// Notes the leases that changes refer to, and whose TTLs have to be read.
@@ -56,7 +57,8 @@ final class LeaseMirror {
         let start = store.host.now
         let ids = try source.leaseIDs()
         schedule.ran(for: store.host.now.since(start), until: store.host.now)
-        let (stored, listed) = (try store.leases(), Set(ids))
+        let stored = try store.leases()
+        let listed = Set(ids)
         attached.formIntersection(listed)
         known = Dictionary(
             uniqueKeysWithValues: stored.filter { listed.contains($0.id) }.map {

@@ -12,7 +12,8 @@ struct Schedule {
 
     /// - Parameter pauseFactor: the minimum pause after the work, as a multiple of its duration.
     init(milliseconds: UInt64, pauseFactor: UInt64) {
-        (intervalMilliseconds, self.pauseFactor) = (milliseconds, pauseFactor)
+        intervalMilliseconds = milliseconds
+        self.pauseFactor = pauseFactor
     }
 
     func isDue(at now: Tick) -> Bool { now >= next }

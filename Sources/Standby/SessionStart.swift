@@ -20,7 +20,8 @@ struct SessionStart {
         -> FollowSession
     {
         store.progress.sourceRevision = header.revision
-        let (record, replaces) = (store.record, store.task?.request.action == .replace)
+        let record = store.record
+        let replaces = store.task?.request.action == .replace
         guard record.phase != .copying else {
             return try copy(
                 from: source.endpoint,
@@ -66,7 +67,8 @@ struct SessionStart {
     private func copy(from endpoint: EndpointURL, backup: String? = nil) throws(StandbyFailure)
         -> FollowSession
     {
-        let (source, second) = (try SourceClient(endpoint, for: store), store.host.second)
+        let source = try SourceClient(endpoint, for: store)
+        let second = store.host.second
         let header = try source.header()
         if backup != nil { try store.checkOvertaking(by: header) }
         let events = watch(source, after: header.revision, at: header)

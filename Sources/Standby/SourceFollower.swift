@@ -44,7 +44,8 @@ package final class SourceFollower {
         host: any StandbyHost
     ) {
         store = StandbyStore(options, pages, status: status, term: term, host: host)
-        (comparison, endpoints) = (Comparison(store), SourceEndpoints(store))
+        comparison = Comparison(store)
+        endpoints = SourceEndpoints(store)
         succession = Succession(store)
     }
 
@@ -76,7 +77,9 @@ package final class SourceFollower {
 
     private func advanceRollback() throws(StandbyFailure) -> UInt64 {
         if rollback?.number != store.record.rollback.number { rollback = Rollback(store) }
-        (backoff, store.cost, disconnected) = (Backoff(), SourceCost(), Tick(milliseconds: 0))
+        backoff = Backoff()
+        store.cost = SourceCost()
+        disconnected = Tick(milliseconds: 0)
         try rollback?.step()
         return 0
     }
@@ -135,7 +138,8 @@ package final class SourceFollower {
         let failure = session.checkFailure.map { "\(session.source.endpoint): \($0)" } ?? ""
         if store.progress.failure != failure { store.progress.failure = failure }
         if now.since(session.started) >= Self.healthyMilliseconds {
-            (backoff, store.silenceCount) = (Backoff(), 0)
+            backoff = Backoff()
+            store.silenceCount = 0
         }
     }
 
@@ -153,7 +157,8 @@ package final class SourceFollower {
         }
         try succession.noteSuccess()
         session = try SessionStart(store: store, comparison: comparison).run(source, at: header)
-        (checkedRevision, store.progress.isReplaced) = (0, false)
+        checkedRevision = 0
+        store.progress.isReplaced = false
     }
 
     /// Two read-only clusters must not follow each other, so a demoted one follows another only if that is ahead.
@@ -176,9 +181,8 @@ package final class SourceFollower {
 
     /// Looks for a second primary: a former source that is written, or a promoted standby of this cluster.
     private func checkOtherSite() throws(StandbyFailure) {
-        let (source, clusterID) = (
-            try SourceClient(endpoints.current, for: store), store.options.clusterID
-        )
+        let source = try SourceClient(endpoints.current, for: store)
+        let clusterID = store.options.clusterID
         let theirs = try source.record()
         let header = theirs.phase.isReadOnly ? nil : try source.header()
         if let header { try endpoints.requireSource(header, from: source) }
@@ -201,7 +205,8 @@ package final class SourceFollower {
             }
             checkedRevision = header.revision
         }
-        (backoff, store.cost) = (Backoff(), SourceCost())
+        backoff = Backoff()
+        store.cost = SourceCost()
         backoff.nextAttempt = now.advanced(milliseconds: Self.otherSiteMilliseconds)
     }
 

@@ -26,7 +26,8 @@ package final class SourceScout {
         status: SharedStatus, host: any StandbyHost
     ) {
         store = StandbyStore(options, pages, status: status, term: term, host: host)
-        (self.member, endpoints) = (member, SourceEndpoints(store))
+        self.member = member
+        endpoints = SourceEndpoints(store)
     }
 
     package var term: Term { store.term }
@@ -47,7 +48,8 @@ package final class SourceScout {
                 throw .failed("the endpoint leads to another cluster")
             }
             let request = StandbyRequest.with {
-                ($0.action, $0.member) = (.volunteer, member.rawValue)
+                $0.action = .volunteer
+                $0.member = member.rawValue
             }
             store.host.submit(.control(.standby(request)))
             backoff.nextAttempt = store.host.now.advanced(milliseconds: Self.pauseMilliseconds)

@@ -114,9 +114,10 @@ package struct StandbyOptions {
     package init(
         _ settings: StandbySettings, clusterID: UInt64, budget: MemoryBudget, spoolPath: String
     ) {
-        (self.settings, self.clusterID, self.budget, self.spoolPath) = (
-            settings, clusterID, budget, spoolPath
-        )
+        self.settings = settings
+        self.clusterID = clusterID
+        self.budget = budget
+        self.spoolPath = spoolPath
     }
 }
 

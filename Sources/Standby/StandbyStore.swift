@@ -56,7 +56,10 @@ final class StandbyStore {
         _ options: StandbyOptions, _ pages: PageStore, status: SharedStatus, term: Term,
         host: any StandbyHost
     ) {
-        (self.status, self.term, self.options, self.host) = (status, term, options, host)
+        self.status = status
+        self.term = term
+        self.options = options
+        self.host = host
         reader = LoopStore(pages: pages) { _ in }
     }
 
@@ -93,7 +96,8 @@ final class StandbyStore {
     /// - Throws: `interrupted` if an operator has changed it too, which makes the work in progress obsolete.
     func reload(ownChanges: UInt64 = 0) throws(StandbyFailure) {
         guard status.raft.term == term, !host.isStopping else { throw .interrupted }
-        let (index, epoch) = (status.published.applied, record.epoch)
+        let index = status.published.applied
+        let epoch = record.epoch
         guard index != readIndex else { return }
         (record, revision) = try read { (keys, view) throws(StorageError) in
             (try StandbyRecord(storedOn: keys.connection), view.revision)

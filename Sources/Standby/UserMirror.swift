@@ -18,7 +18,8 @@ final class UserMirror {
     private var lastCheck = Tick(milliseconds: 0)
 
     init(_ store: StandbyStore, _ source: SourceClient) {
-        (self.store, self.source) = (store, source)
+        self.store = store
+        self.source = source
     }
 
     /// Relaying cannot pause after a slow download, because it needs a recent check.
@@ -31,9 +32,11 @@ final class UserMirror {
     ///
     /// - Parameter confirms: whether to rule out an undetectable change too, and to record that they are current.
     func synchronize(confirms: Bool) throws(StandbyFailure) {
-        let (start, second) = (store.host.now, store.host.second)
+        let start = store.host.now
+        let second = store.host.second
         // Members relay only while the users are known to be current.
-        let (recordsCheck, isChanged) = (store.record.relays, try hasChanged())
+        let recordsCheck = store.record.relays
+        let isChanged = try hasChanged()
         if isChanged ?? confirms {
             try store.apply(.users(try users(), second: second))
         } else if confirms || recordsCheck && isChanged != nil {
@@ -83,17 +86,16 @@ final class UserMirror {
         let ours = try ownUsers()
         if let theirs = try source.authStatus() {
             // Only enabling authentication keeps the auth revision, so the pair never decreases.
-            let (current, copied) = (
-                (max(1, theirs.revision), theirs.isEnabled ? 1 : 0),
-                (store.record.authRevision, ours.isEnabled ? 1 : 0)
-            )
+            let current = (max(1, theirs.revision), theirs.isEnabled ? 1 : 0)
+            let copied = (store.record.authRevision, ours.isEnabled ? 1 : 0)
             guard current >= copied else {
                 throw .diverged("the source has older users than the standby: it was restored")
             }
             return current != copied
         }
         if source.hasToken, !ours.isEnabled { return true }
-        let (users, roles) = (try names(.userList), try names(.roleList))
+        let users = try names(.userList)
+        let roles = try names(.roleList)
         guard users == ours.users.map(\.name), roles == ours.roles.map(\.name) else { return true }
         return users.isEmpty && roles.isEmpty ? false : nil
     }

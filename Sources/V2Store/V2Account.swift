@@ -46,7 +46,8 @@ package struct V2AccountRefusal: Error, Hashable, Sendable {
     package let text: String
 
     package init(_ status: Int, _ text: String) {
-        (self.status, self.text) = (status, text)
+        self.status = status
+        self.text = text
     }
 
     package static let credentials = V2AccountRefusal(401, "Insufficient credentials")
@@ -97,7 +98,8 @@ package struct V2User: Equatable {
 
     func changed(by change: V2User) throws(V2AccountRefusal) -> V2User {
         var user = self
-        (user.grant, user.revoke) = (nil, nil)
+        user.grant = nil
+        user.revoke = nil
         if !change.password.isEmpty { user.password = change.password }
         var left = V2StringSet(roles)
         for role in change.grant ?? [] {
@@ -127,7 +129,8 @@ package struct V2Permissions: Equatable {
     static let everything = V2Permissions(read: ["/*"], write: ["/*"])
 
     private init(read: [String]?, write: [String]?) {
-        (self.read, self.write) = (read, write)
+        self.read = read
+        self.write = write
     }
 
     fileprivate init() {}
@@ -211,7 +214,8 @@ package struct V2Role: Equatable {
     }
 
     init(name: String, _ permissions: V2Permissions) {
-        (self.name, self.permissions) = (name, permissions)
+        self.name = name
+        self.permissions = permissions
     }
 
     /// Whether this grants or revokes permissions, which requires the role to exist.

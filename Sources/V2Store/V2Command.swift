@@ -156,7 +156,8 @@ package struct V2Login: WireMessage, Hashable {
     private init() {}
 
     package init(name: [UInt8], hash: [UInt8]) {
-        (self.name, self.hash) = (Bytes(name), Bytes(hash))
+        self.name = Bytes(name)
+        self.hash = Bytes(hash)
     }
 
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
@@ -193,15 +194,20 @@ package struct V2Response: WireMessage, Hashable {
     private init() {}
 
     init(index: Int64, body: [UInt8], isCreated: Bool) {
-        (self.index, self.body, self.isCreated) = (index, Bytes(body), isCreated)
+        self.index = index
+        self.body = Bytes(body)
+        self.isCreated = isCreated
     }
 
     package init(_ error: V2Error) {
-        (index, body, errorCode) = (error.index, Bytes(error.cause), error.code.rawValue)
+        index = error.index
+        body = Bytes(error.cause)
+        errorCode = error.code.rawValue
     }
 
     package init(_ refusal: V2AccountRefusal) {
-        (refusalStatus, body) = (UInt64(refusal.status), Bytes(Array(refusal.text.utf8)))
+        refusalStatus = UInt64(refusal.status)
+        body = Bytes(Array(refusal.text.utf8))
     }
 
     /// The auth error that rejected the command, if any.

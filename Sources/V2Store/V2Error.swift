@@ -35,7 +35,9 @@ package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
     package static let credentials = V2Error(.unauthorized, V2AccountRefusal.credentials.text)
 
     package init(_ code: Code, _ cause: [UInt8] = [], at index: Int64 = 0) {
-        (self.code, self.cause, self.index) = (code, cause, index)
+        self.code = code
+        self.cause = cause
+        self.index = index
     }
 
     package init(_ code: Code, _ cause: String, at index: Int64 = 0) {

@@ -78,11 +78,15 @@ package struct V2Clock {
     }
 
     /// Starts from a persisted state without a leader's clock, to replay etcd's log in a migration.
-    mutating func begin(with state: TreeState) { (hasBegun, written) = (true, state) }
+    mutating func begin(with state: TreeState) {
+        hasBegun = true
+        written = state
+    }
 
     /// Continues the clock of the previous executor, which was replaced when its last batch was discarded.
     package mutating func resume(from former: V2Clock) {
-        (base, hasOwnTime) = (former.base, former.hasOwnTime)
+        base = former.base
+        hasOwnTime = former.hasOwnTime
     }
 
     /// Starts the clock from the persisted tree time on the first call; later calls persist it every `timeLagMax`.

@@ -13,7 +13,8 @@ package struct V2Times: Sendable {
     let now: Int64
 
     package init(offset: Int64, now: Int64) {
-        (self.offset, self.now) = (offset, now)
+        self.offset = offset
+        self.now = now
     }
 
     /// Returns the Unix time of an expiry, which a large step of the wall clock can move beyond the maximum.
@@ -48,12 +49,15 @@ enum V2JSON {
     /// The length of `text` in a response, without the quotes.
     static func escapedCount(_ text: [UInt8]) -> Int {
         // Escaping in parts avoids a copy of up to six times the text.
-        var (count, start, part) = (0, 0, [UInt8]())
+        var count = 0
+        var start = 0
+        var part = [UInt8]()
         while start < text.count {
             var end = min(start + 4096, text.count)
             for _ in 0..<3 where end < text.count && UTF8.isContinuation(text[end]) { end += 1 }
             text[start..<end].withUnsafeBufferPointer { JSONText.escape($0, style: .go, to: &part) }
-            (count, start) = (count + part.count, end)
+            count = count + part.count
+            start = end
             part.removeAll(keepingCapacity: true)
         }
         return count

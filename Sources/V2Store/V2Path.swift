@@ -18,13 +18,15 @@ package struct V2Path: Hashable, Sendable {
     package let text: [UInt8]
 
     package init(_ root: Root, names: [[UInt8]]) {
-        (self.root, self.names) = (root, names)
+        self.root = root
+        self.names = names
         text = Self.text(names[...])
     }
 
     /// Parses a path like a file system does: ignores repeated slashes and resolves `.` and `..`.
     package init(_ root: Root = .keys, _ text: some Sequence<UInt8>) {
-        let (slash, dot) = (UInt8(ascii: "/"), UInt8(ascii: "."))
+        let slash = UInt8(ascii: "/")
+        let dot = UInt8(ascii: ".")
         var names: [[UInt8]] = []
         for part in Array(text).split(separator: slash) {
             if part.first == dot, part.count == 1 { continue }

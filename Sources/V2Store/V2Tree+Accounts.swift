@@ -77,7 +77,8 @@ extension V2Tree {
         _ requested: V2User, exists: Bool, now: Tick
     ) throws(V2Failure) -> V2Response {
         var user = requested
-        (user.grant, user.revoke) = (nil, nil)
+        user.grant = nil
+        user.revoke = nil
         if user.name == V2User.root, user.roles?.contains(V2User.root) != true {
             user.roles = (user.roles ?? []) + [V2User.root]
         }
@@ -193,13 +194,15 @@ extension V2Tree {
 extension V2Response {
     fileprivate var emptied: V2Response {
         var response = self
-        (response.body, response.isCreated) = (Bytes(), false)
+        response.body = Bytes()
+        response.isCreated = false
         return response
     }
 
     /// Returns this response with the user, minus its password, as the body.
     fileprivate func showing(_ user: V2User) -> V2Response {
-        var (response, shown) = (self, user)
+        var response = self
+        var shown = user
         shown.password = ""
         response.body = Bytes(shown.json + [UInt8(ascii: "\n")])
         return response

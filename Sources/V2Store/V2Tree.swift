@@ -182,7 +182,8 @@ package final class V2Tree {
             bytes -= oldest.byteCount
             first = try tables.firstEvent()
         }
-        (firstEvent, eventBytes) = (first, bytes)
+        firstEvent = first
+        eventBytes = bytes
     }
 
     // MARK: writing

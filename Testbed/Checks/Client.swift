@@ -12,7 +12,9 @@ final class Client {
     let firstSeen = Moment.now
 
     init(pid: pid_t, command: String, lane: Int) {
-        (self.pid, self.command, self.lane) = (pid, command, lane)
+        self.pid = pid
+        self.command = command
+        self.lane = lane
     }
 
     var name: String { pid == 0 ? command : "\(command)[\(pid)]" }

@@ -40,7 +40,10 @@ final class Lease {
     var notifiedAt: Moment?
     var usesAfterEnd = 0
 
-    init(_ id: Int64, on connection: Connection) { (self.id, self.connection) = (id, connection) }
+    init(_ id: Int64, on connection: Connection) {
+        self.id = id
+        self.connection = connection
+    }
 
     var name: String { "lease \(String(id, radix: 16))" }
     var isPastTTL: Bool { renewed.age > ttl }

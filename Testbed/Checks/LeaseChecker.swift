@@ -121,7 +121,8 @@ final class LeaseChecker: Checker {
             leases.append(Lease(response.id, on: call.connection))
         }
         guard let lease = self[response.id] else { return }
-        (lease.ttl, lease.renewed) = (.seconds(UInt64(min(response.ttl, 1 << 32))), .now)
+        lease.ttl = .seconds(UInt64(min(response.ttl, 1 << 32)))
+        lease.renewed = .now
         guard call.method == .leaseKeepAlive, lease.revokedByTestbed == nil else { return }
         lease.renewalCount += 1
         // The program may have just timed out on a renewal that a fault has delayed, so it needs to send another.
@@ -131,7 +132,9 @@ final class LeaseChecker: Checker {
             return
         }
         if lease.interruption?.isDirect == true { journal.pass(.renewalStopped) }
-        (lease.isKeptAlive, lease.isRenewing, lease.interruption) = (true, true, nil)
+        lease.isKeptAlive = true
+        lease.isRenewing = true
+        lease.interruption = nil
     }
 
     /// Expects no more renewals of a lease that the program has given up in an orderly way.
@@ -141,7 +144,8 @@ final class LeaseChecker: Checker {
         } else if lease.interruption?.isDirect == true {
             journal.pass(.renewalStopped)
         }
-        (lease.isRenewing, lease.interruption) = (false, nil)
+        lease.isRenewing = false
+        lease.interruption = nil
     }
 
     func observe(_ execution: Execution, of call: Call) {
@@ -183,7 +187,8 @@ final class LeaseChecker: Checker {
             journal.test.features.insert(.leases)
         }
         guard let (old, oldKey) = former else { return lease.hasNewKeys = true }
-        (old.keys[oldKey], old.restoredCount) = (nil, old.restoredCount + 1)
+        old.keys[oldKey] = nil
+        old.restoredCount = old.restoredCount + 1
         if old.isKeptAlive, old.troubledSince != nil, !lease.isKeptAlive {
             lease.interruption = Lease.Interruption(what: "it replaced \(old.name) with that one")
         }
@@ -231,7 +236,9 @@ final class LeaseChecker: Checker {
 
     private func use(_ lease: Lease, in call: Call) {
         if call.method == .leaseKeepAlive {
-            (lease.isKeptAlive, lease.isRenewing, lease.connection) = (true, true, call.connection)
+            lease.isKeptAlive = true
+            lease.isRenewing = true
+            lease.connection = call.connection
             lease.requested = .now
             if lease.hasNewKeys { newestWork = max(newestWork, lease.granted) }
         }

@@ -19,7 +19,10 @@ final class LockChecker: Checker {
         /// The keys that the program has read since it asked for the lock.
         var readKeys: Set<Bytes> = []
 
-        init(_ name: LockKey, _ client: Client) { (self.name, self.client) = (name, client) }
+        init(_ name: LockKey, _ client: Client) {
+            self.name = name
+            self.client = client
+        }
 
         /// Whether the program had given up a lost key, and queued for the same lock with this one.
         func replaces(_ lost: Lock) -> Bool {
@@ -111,8 +114,14 @@ final class LockChecker: Checker {
     }
 
     func forget() {
-        (locks, unlockedWrites, hasWrittenUnderLock, delayed, takenOver) = ([], [:], false, nil, [])
-        (fencedKeys, provenLocks, givenUp) = ([], [], nil)
+        locks = []
+        unlockedWrites = [:]
+        hasWrittenUnderLock = false
+        delayed = nil
+        takenOver = []
+        fencedKeys = []
+        provenLocks = []
+        givenUp = nil
     }
 
     // MARK: observing
@@ -190,7 +199,9 @@ final class LockChecker: Checker {
         {
             provenLocks.insert(key)
         }
-        let (own, keys, lost) = (locks(of: call), guardedKeys(of: call), lostLocks(of: call))
+        let own = locks(of: call)
+        let keys = guardedKeys(of: call)
+        let lost = lostLocks(of: call)
         for case (.range(let request), _) in execution.steps {
             own.last?.readKeys.insert(request.key)
         }

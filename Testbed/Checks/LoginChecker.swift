@@ -19,7 +19,10 @@ final class LoginChecker: Checker {
         pending == nil ? [] : [Expectation(rule: .noNewLogin, action: "use a new token")]
     }
 
-    func forget() { (pending, isReported) = (nil, false) }
+    func forget() {
+        pending = nil
+        isReported = false
+    }
 
     func observe(_ observation: Observation) {
         switch observation {

@@ -37,9 +37,12 @@ final class Program {
 
     init(_ journal: Journal) {
         self.journal = journal
-        (watches, leases) = (WatchChecker(journal), LeaseChecker(journal))
-        (locks, retries) = (LockChecker(journal), RetryChecker(journal))
-        (updates, logins) = (UpdateChecker(journal, watches), LoginChecker(journal))
+        watches = WatchChecker(journal)
+        leases = LeaseChecker(journal)
+        locks = LockChecker(journal)
+        retries = RetryChecker(journal)
+        updates = UpdateChecker(journal, watches)
+        logins = LoginChecker(journal)
         progress = ProgressChecker(journal)
         checkers = [watches, leases, locks, retries, updates, logins, progress]
     }

@@ -30,7 +30,11 @@ final class ProgressChecker: Checker {
         faults.append(fault)
     }
 
-    func forget() { (lastSuccess, interruption, faults) = (nil, nil, []) }
+    func forget() {
+        lastSuccess = nil
+        interruption = nil
+        faults = []
+    }
 
     func observe(_ observation: Observation) {}
 

@@ -30,7 +30,10 @@ final class RetryChecker: Checker {
             keys: call.writtenKeys.filter(execution.wrote))
     }
 
-    func forget() { (lost, lastValue) = (nil, nil) }
+    func forget() {
+        lost = nil
+        lastValue = nil
+    }
 
     func observe(_ observation: Observation) {}
 

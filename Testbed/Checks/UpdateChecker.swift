@@ -23,7 +23,8 @@ final class UpdateChecker: Checker {
     private var conflict: Conflict?
 
     init(_ journal: Journal, _ watches: WatchChecker) {
-        (self.journal, self.watches) = (journal, watches)
+        self.journal = journal
+        self.watches = watches
     }
 
     var expectations: [Expectation] {
@@ -46,7 +47,10 @@ final class UpdateChecker: Checker {
         conflict = Conflict(key: key, revision: revision, call: call)
     }
 
-    func forget() { (reads, conflict) = ([], nil) }
+    func forget() {
+        reads = []
+        conflict = nil
+    }
 
     func observe(_ observation: Observation) {}
 

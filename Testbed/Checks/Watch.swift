@@ -26,7 +26,9 @@ final class Watch {
     private(set) var end: (cause: End, time: Moment)?
 
     init(_ request: WatchCreateRequest, id: Int64, revision: Int64, call: Call) {
-        (self.call, self.id, headerRevision) = (call, id, revision)
+        self.call = call
+        self.id = id
+        headerRevision = revision
         bounds = request.bounds
         ignoresPuts = request.ignoresPuts
         start = request.startRevision > 0 ? request.startRevision : revision + 1

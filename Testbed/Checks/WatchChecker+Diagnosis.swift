@@ -56,7 +56,8 @@ extension WatchChecker {
     }
 
     func diagnose(_ change: Change) {
-        let (all, first) = (lineage(change), change.watch)
+        let all = lineage(change)
+        let first = change.watch
         let last = all.last ?? first
         let begin = [change.view?.text ?? first.text, change.text]
         let unread = "It did not read the key within \(journal.graceText)."

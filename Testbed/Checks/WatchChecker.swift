@@ -80,13 +80,20 @@ final class WatchChecker: Checker {
 
     /// Forgets what the client has seen, because revision numbers are reused after a restore.
     func revisionsRolledBack() {
-        (reads, changes, isAfterRestore) = ([:], [], true)
-        (windows, early) = (WatchWindows(), [:])
+        reads = [:]
+        changes = []
+        isAfterRestore = true
+        windows = WatchWindows()
+        early = [:]
         for watch in watches { watch.delivered = 0 }
     }
 
     func forget() {
-        (watches, reads, changes, windows, early) = ([], [:], [], WatchWindows(), [:])
+        watches = []
+        reads = [:]
+        changes = []
+        windows = WatchWindows()
+        early = [:]
         listedWithValues = []
     }
 
@@ -98,9 +105,11 @@ final class WatchChecker: Checker {
     /// The keys for which a call may leave a window; nil if the call does not continue a list or a watch.
     func window(before call: Call, since began: Moment) -> WatchWindows.Window? {
         // The program may take its start revision from another request than the list.
-        var (wanted, start) = (windows.takeList(before: call), Int64(0))
+        var wanted = windows.takeList(before: call)
+        var start = Int64(0)
         if call.method == .watch, case .create(let request) = WatchRequest(valid: call.request) {
-            (wanted, start) = (request.ignoresPuts ? nil : request.bounds, request.startRevision)
+            wanted = request.ignoresPuts ? nil : request.bounds
+            start = request.startRevision
         } else if call.method == .range, let read = call.txn?.success.first?.bounds,
             live.contains(where: { $0.bounds == read && $0.created > began })
         {
@@ -263,6 +272,7 @@ final class WatchChecker: Checker {
             return
         }
         watches.removeAll { $0.end != nil }
-        (reads, isAfterRestore) = ([:], false)
+        reads = [:]
+        isAfterRestore = false
     }
 }

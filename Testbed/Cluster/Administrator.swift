@@ -59,8 +59,11 @@ final class Administrator {
 
     func lastKey(in bounds: KeyBounds) async throws -> Bytes? {
         let list = RangeRequest.with {
-            ($0.key, $0.rangeEnd) = (bounds.start, bounds.rangeEnd)
-            ($0.limit, $0.keysOnly, $0.sortOrder) = (1, true, .descend)
+            $0.key = bounds.start
+            $0.rangeEnd = bounds.rangeEnd
+            $0.limit = 1
+            $0.keysOnly = true
+            $0.sortOrder = .descend
         }
         let found: ReceivedRangeResponse = try await call(.range, list)
         return found.kvs.first?.key
@@ -69,7 +72,9 @@ final class Administrator {
     /// Writes a key again with its value and lease, and returns the revision; nil if the key does not exist.
     func rewrite(_ key: Bytes) async throws -> Int64? {
         let request = PutRequest.with {
-            ($0.key, $0.ignoreValue, $0.ignoreLease) = (key, true, true)
+            $0.key = key
+            $0.ignoreValue = true
+            $0.ignoreLease = true
         }
         return try await put(request, ifExists: true)
     }
@@ -77,15 +82,24 @@ final class Administrator {
     /// Creates a key until `deleteCreatedKeys` is called, and returns the revision; nil if the key exists.
     func create(_ key: Bytes) async throws -> Int64? {
         defer { created.insert(key) }
-        return try await put(.with { ($0.key, $0.value) = (key, Self.value) }, ifExists: false)
+        return try await put(
+            .with {
+                $0.key = key
+                $0.value = Self.value
+            }, ifExists: false)
     }
 
     private func put(_ put: PutRequest, ifExists: Bool) async throws -> Int64? {
         let condition = Compare.with {
-            ($0.key, $0.target, $0.operand) = (put.key, .create, .createRevision(0))
+            $0.key = put.key
+            $0.target = .create
+            $0.operand = .createRevision(0)
             $0.result = ifExists ? .greater : .equal
         }
-        let txn = TxnRequest.with { ($0.compare, $0.success) = ([condition], [.put(put)]) }
+        let txn = TxnRequest.with {
+            $0.compare = [condition]
+            $0.success = [.put(put)]
+        }
         let response: ReceivedTxnResponse = try await call(.txn, txn)
         return response.succeeded ? response.revision : nil
     }
@@ -94,17 +108,27 @@ final class Administrator {
     func deleteCreatedKeys() async throws {
         while let key = created.popFirst() {
             let isOwn = Compare.with {
-                ($0.key, $0.target, $0.operand) = (key, .value, .value(Self.value))
+                $0.key = key
+                $0.target = .value
+                $0.operand = .value(Self.value)
             }
             let delete = DeleteRangeRequest.with { $0.key = key }
             try await call(
                 .txn,
-                TxnRequest.with { ($0.compare, $0.success) = ([isOwn], [.deleteRange(delete)]) })
+                TxnRequest.with {
+                    $0.compare = [isOwn]
+                    $0.success = [.deleteRange(delete)]
+                })
         }
     }
 
     func put(_ key: Bytes) async throws {
-        try await call(.put, PutRequest.with { ($0.key, $0.value) = (key, Self.value) })
+        try await call(
+            .put,
+            PutRequest.with {
+                $0.key = key
+                $0.value = Self.value
+            })
     }
 
     /// Deletes a key, and returns the resulting revision.
@@ -115,7 +139,10 @@ final class Administrator {
     }
 
     func compact(to revision: Int64) async throws {
-        let request = CompactionRequest.with { ($0.revision, $0.physical) = (revision, true) }
+        let request = CompactionRequest.with {
+            $0.revision = revision
+            $0.physical = true
+        }
         try await call(.compact, request, tolerating: .outOfRange)
         await awaitReplication()
     }
@@ -137,10 +164,17 @@ final class Administrator {
         let role = AuthNameRequest.with { $0.name = "root" }
         try await call(.roleAdd, role, tolerating: .failedPrecondition)
         for name in ["root", Self.user] {
-            let user = AuthUserAddRequest.with { ($0.name, $0.password) = (name, Self.password) }
+            let user = AuthUserAddRequest.with {
+                $0.name = name
+                $0.password = Self.password
+            }
             try await call(.userAdd, user, tolerating: .failedPrecondition)
             try await call(
-                .userGrantRole, AuthUserRoleRequest.with { ($0.user, $0.role) = (name, "root") })
+                .userGrantRole,
+                AuthUserRoleRequest.with {
+                    $0.user = name
+                    $0.role = "root"
+                })
         }
         hasAuthentication = true
         try await call(.authEnable, AuthEnableRequest.empty)
@@ -149,7 +183,8 @@ final class Administrator {
     /// Invalidates the program's tokens, by setting its password to the same text.
     func invalidateTokens() async throws {
         let request = AuthUserChangePasswordRequest.with {
-            ($0.name, $0.password) = (Self.user, Self.password)
+            $0.name = Self.user
+            $0.password = Self.password
         }
         try await call(.userChangePassword, request)
     }
@@ -200,7 +235,10 @@ final class Administrator {
         guard hasAuthentication, case .failure(.refused(let status)) = result,
             [.unauthenticated, .invalidArgument].contains(status.code)
         else { return result }
-        let login = AuthenticateRequest.with { ($0.name, $0.password) = ("root", Self.password) }
+        let login = AuthenticateRequest.with {
+            $0.name = "root"
+            $0.password = Self.password
+        }
         let response = await Self.exchange(.authenticate, login.encoded(), port: port, token: "")
         guard case .success(let bytes) = response else { return response }
         token = ReceivedAuthenticateResponse(valid: bytes)?.token ?? ""

@@ -12,7 +12,8 @@ final class Cluster {
 
     /// Reserves the ports; the client ports are `firstPort` and the next two, or free ports if it is 0.
     init(server: String, firstPort: Int, in workspace: Workspace) throws {
-        (self.server, self.workspace) = (server, workspace)
+        self.server = server
+        self.workspace = workspace
         members = try (0..<3).map {
             try Member(
                 index: $0, clientPort: firstPort == 0 ? 0 : firstPort + $0,

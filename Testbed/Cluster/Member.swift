@@ -27,9 +27,12 @@ final class Member {
     var isAvailable: Bool { process != nil && !isFrozen && !isIsolated }
 
     init(index: Int, clientPort: Int, directory: String) throws {
-        (self.index, self.directory) = (index, directory)
-        (self.clientPort, peerPort) = (try Port(clientPort), try Port())
-        (innerClientPort, innerPeerPort) = (try Port(), try Port())
+        self.index = index
+        self.directory = directory
+        self.clientPort = try Port(clientPort)
+        peerPort = try Port()
+        innerClientPort = try Port()
+        innerPeerPort = try Port()
     }
 
     /// Starts the server, using only flags that etcd 3.4 and later also accept.
@@ -50,7 +53,8 @@ final class Member {
 
     func kill() async throws {
         guard let process else { return }
-        (self.process, isFrozen) = (nil, false)
+        self.process = nil
+        isFrozen = false
         process.send(SIGKILL)
         try await process.waitForExit()
     }

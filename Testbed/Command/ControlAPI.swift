@@ -21,7 +21,9 @@ final class ControlAPI {
 
     init(_ injector: Injector, hasAuthentication: Bool, report: @escaping () -> Report) async throws
     {
-        (self.injector, self.hasAuthentication, self.report) = (injector, hasAuthentication, report)
+        self.injector = injector
+        self.hasAuthentication = hasAuthentication
+        self.report = report
         port = try Port()
         try await port.listen { await self.serve($0) }
     }
@@ -29,11 +31,15 @@ final class ControlAPI {
     private func serve(_ socket: Socket) async {
         defer { socket.close() }
         let decoder = HTTP1Decoder()
-        var (method, path, body) = ("", "", [UInt8]())
+        var method = ""
+        var path = ""
+        var body = [UInt8]()
         while let bytes = await socket.read(), let parts = decoder.requestParts(in: bytes) {
             for part in parts {
                 switch part {
-                case .head(let head): (method, path) = (head.method.rawValue, head.uri)
+                case .head(let head):
+                    method = head.method.rawValue
+                    path = head.uri
                 case .body(let bytes):
                     if body.count <= Self.bodyBytesMax { body += bytes.readableBytesView }
                 case .end:

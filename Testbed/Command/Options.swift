@@ -55,9 +55,15 @@ struct Options {
         while rest.first?.hasPrefix("-") == true, let word = rest.popFirst(), word != "--" {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             switch word {
-            case "--stop" where hasProgram: (stopsProgram, flags) = (true, flags + [word])
-            case "--strict": (isStrict, flags) = (true, flags + [word])
-            case "--tls": (usesTLS, flags) = (true, flags + [word])
+            case "--stop" where hasProgram:
+                stopsProgram = true
+                flags = flags + [word]
+            case "--strict":
+                isStrict = true
+                flags = flags + [word]
+            case "--tls":
+                usesTLS = true
+                flags = flags + [word]
             default:
                 let flag = String(parts[0])
                 let value = parts.count == 2 ? String(parts[1]) : rest.popFirst() ?? ""

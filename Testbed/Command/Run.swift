@@ -34,7 +34,8 @@ final class Run {
 
     init(_ options: Options) throws {
         try Self.prepareOutput(options)
-        (self.options, scenario) = (options, try options.loadScenario())
+        self.options = options
+        scenario = try options.loadScenario()
         journal = Journal(
             grace: scenario.grace, ignoring: options.ignoredRules, isService: options.stopsProgram)
         proxy = Proxy(journal)
@@ -58,7 +59,8 @@ final class Run {
                 try System.write(log, toFile: "\(directory)/\(name)")
             }
         }
-        let (verdict, signal) = (try result.get().verdict, receivedSignal.load(ordering: .relaxed))
+        let verdict = try result.get().verdict
+        let signal = receivedSignal.load(ordering: .relaxed)
         return signal == 0 ? verdict.exitStatus : 128 + signal
     }
 
@@ -94,7 +96,8 @@ final class Run {
         }
         let variables = environment(cluster, api).merging(certificates?.variables ?? [:]) { $1 }
         injector.isWarmingUp = options.warmup > 0
-        let (began, timeout) = (Moment.now, timeLimit(for: injector))
+        let began = Moment.now
+        let timeout = timeLimit(for: injector)
         var hasTimedOut = false
         let program = try await startProgram(with: variables, in: workspace)
         journal.note("the program starts")

@@ -84,18 +84,17 @@ final class Fault {
             let steps = (range.upperBound - range.lowerBound) / step + 1
             return range.lowerBound + random.next(below: steps) * step
         }
-        (kind, self.isRequired, self.isRequested) = (
-            rule.kind, isRequired && !rule.isOptional, isRequested
-        )
+        kind = rule.kind
+        self.isRequired = isRequired && !rule.isOptional
+        self.isRequested = isRequested
         event = rule.trigger?.event ?? rule.kind.defaultEvent
         count =
             rule.trigger.map { draw($0.count, step: 1) }
             ?? (isRequested || rule.kind.isBackground ? 0 : 1)
         wait = draw(rule.wait, step: 1000)
         duration = rule.duration.map { draw($0, step: 1000) }
-        (amount, jitter) = (
-            rule.amount.map { draw($0, step: rule.kind == .latency ? 1000 : 1) } ?? 0, rule.jitter
-        )
+        amount = rule.amount.map { draw($0, step: rule.kind == .latency ? 1000 : 1) } ?? 0
+        jitter = rule.jitter
         if count == 0 { state = .triggered }
     }
 

@@ -8,7 +8,8 @@ extension Injector {
     func runInBackground(_ fault: Fault) async throws {
         try await wait(atMost: fault.wait) { fault.state == .finished }
         guard fault.state == .active else { return }
-        (fault.isInEffect, fault.began) = (true, .now)
+        fault.isInEffect = true
+        fault.began = .now
         journal.note("fault: \(fault.text)")
         if fault.kind != .race { try await slowDown(fault) }
         try await wait(atMost: fault.duration ?? .max) {
@@ -44,7 +45,8 @@ extension Injector {
     func end(_ fault: Fault) {
         guard fault.state != .finished, fault !== active else { return }
         fault.failure = fault.outcome
-        (fault.state, fault.isInEffect) = (.finished, false)
+        fault.state = .finished
+        fault.isInEffect = false
         proxy.slowdown.faults.removeAll { $0 === fault }
     }
 }

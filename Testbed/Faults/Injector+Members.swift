@@ -25,7 +25,8 @@ extension Injector {
 
     func kill(_ fault: Fault) async throws {
         let member = try await member(for: fault)
-        let (connections, watches) = (connections(to: member), watches(on: member))
+        let connections = connections(to: member)
+        let watches = watches(on: member)
         begin(fault, lanes: [member.index])
         fault.proof =
             "killed \(member.name), which had \(Units.count(connections.count, "connection"))"

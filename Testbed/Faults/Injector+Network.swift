@@ -14,7 +14,8 @@ extension Injector {
         var held: Connection?
         interception = { call in
             guard fault.event != .keepalive || call.method == .leaseKeepAlive else { return false }
-            (held, call.connection.hold) = (call.connection, .everything)
+            held = call.connection
+            call.connection.hold = .everything
             return true
         }
         let connection = try await find("open call") {
@@ -50,7 +51,8 @@ extension Injector {
     func blackhole(_ fault: Fault) async throws {
         let connection = try await busyConnection(for: fault)
         begin(fault, lanes: [connection.client.lane])
-        (connection.hold, fault.isInEffect) = (.everything, true)
+        connection.hold = .everything
+        fault.isInEffect = true
         // The connection cannot resume after bytes were discarded.
         defer { connection.reset() }
         program.leases.interrupt { $0 === connection }
@@ -134,7 +136,8 @@ extension Injector {
                 fault.event == .conditional
                     ? call.isConditional && call.lock == nil : call.txn?.writes == true
             else { return false }
-            (fault.call, call.connection.hold) = (call, .fromResponse(call))
+            fault.call = call
+            call.connection.hold = .fromResponse(call)
             return true
         }
     }

@@ -67,7 +67,8 @@ extension Injector {
     /// Marks the moment from which a fault has effects.
     func begin(_ fault: Fault, lanes: [Int]) {
         guard fault.began == .never else { return }
-        (fault.began, raced) = (.now, [])
+        fault.began = .now
+        raced = []
         journal.beginFault(fault, lanes: lanes)
         if fault.kind.disruptsRequests { program.progress.interrupt(by: fault) }
     }

@@ -43,7 +43,9 @@ final class Injector {
 
     init(_ scenario: Scenario, seed: UInt64, _ cluster: Cluster, _ proxy: Proxy, _ journal: Journal)
     {
-        (self.cluster, self.proxy, self.journal) = (cluster, proxy, journal)
+        self.cluster = cluster
+        self.proxy = proxy
+        self.journal = journal
         random = SeededGenerator(seed: seed)
         for rule in scenario.rules {
             let fault = Fault(rule, using: &random, isRequired: !scenario.acceptsAnyFault)
@@ -100,7 +102,8 @@ final class Injector {
         let fault = Fault(rule, using: &random, isRequired: true, isRequested: true)
         faults.append(fault)
         journal.test.faults.append(fault)
-        (fault.id, idleSince) = (faults.count, .now)
+        fault.id = faults.count
+        idleSince = .now
         if fault.kind == .race { raced = [] }
         startNext()
         return fault
@@ -111,7 +114,8 @@ final class Injector {
         isStopped = true
         for task in tasks { task.cancel() }
         for task in tasks { await task.value }
-        (interception, proxy.slowdown.faults) = (nil, [])
+        interception = nil
+        proxy.slowdown.faults = []
     }
 
     /// Whether the current test's faults are over and judged, or the wait for their triggers has timed out.
@@ -146,7 +150,8 @@ final class Injector {
         journal.beginTest()
         journal.test.faults = test.faults.filter { $0.state != .finished && !$0.isRequested }
         test.faults.removeAll { $0.state != .finished && !$0.isRequested }
-        (raced, latest) = ([], [:])
+        raced = []
+        latest = [:]
     }
 
     // MARK: triggers
@@ -157,9 +162,11 @@ final class Injector {
         for event in Event.all(in: observation) {
             latest[event] = observation.call
             for fault in faults where fault.state == .waiting && fault.event == event {
-                (fault.eventsSeen, idleSince) = (fault.eventsSeen + 1, .now)
+                fault.eventsSeen = fault.eventsSeen + 1
+                idleSince = .now
                 guard fault.eventsSeen == fault.count else { continue }
-                (fault.state, fault.call) = (.triggered, observation.call)
+                fault.state = .triggered
+                fault.call = observation.call
             }
         }
         startNext()
@@ -178,7 +185,8 @@ final class Injector {
                     try await fault.kind.isBackground ? runInBackground(fault) : run(fault)
                 } catch is CancellationError {
                 } catch {
-                    (failure, isStopped) = (error, true)
+                    failure = error
+                    isStopped = true
                 }
             }
             tasks.append(task)
@@ -233,7 +241,9 @@ final class Injector {
         try await wait { isSettled }
         // A key that the testbed created under a lock's prefix would block all candidates for the lock.
         try await cluster.admin.deleteCreatedKeys()
-        (fault.state, active, idleSince) = (.finished, nil, .now)
+        fault.state = .finished
+        active = nil
+        idleSince = .now
         startNext()
     }
 

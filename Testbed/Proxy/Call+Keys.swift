@@ -75,7 +75,8 @@ struct LockKey {
 
     /// The prefix under which the candidates queue, in etcd's own recipes; nil for a lock that is a single key.
     var queue: [UInt8]? {
-        let (bytes, suffix) = (key.array, String(lease, radix: 16).utf8)
+        let bytes = key.array
+        let suffix = String(lease, radix: 16).utf8
         let isQueued = bytes.suffix(suffix.count).elementsEqual(suffix)
         return isQueued ? Array(bytes.dropLast(suffix.count)) : nil
     }
@@ -180,18 +181,17 @@ struct Execution {
         case .txn: result = ReceivedTxnResponse(valid: response) ?? .empty
         case .range:
             let range = ReceivedRangeResponse(valid: response) ?? .empty
-            (result.sentHeader, result.responses) = (range.sentHeader, [.range(range)])
+            result.sentHeader = range.sentHeader
+            result.responses = [.range(range)]
         // The chunks of a streamed range are not decoded; the first chunk counts as a read of the whole range.
         case .rangeStream: result.responses = [.range(.empty)]
         default:
-            (result.sentHeader, result.responses) = (
-                ReceivedHeaderResponse(valid: response)?.sentHeader, [.none]
-            )
+            result.sentHeader = ReceivedHeaderResponse(valid: response)?.sentHeader
+            result.responses = [.none]
         }
         if call.method != .txn { result.succeeded = true }
-        (revision, succeeded) = (
-            result.sentHeader == nil ? .max : result.revision, result.succeeded
-        )
+        revision = result.sentHeader == nil ? .max : result.revision
+        succeeded = result.succeeded
         add(txn, result)
     }
 

@@ -32,7 +32,9 @@ final class Call {
     var client: Client { connection.client }
 
     init(_ method: Method, on connection: Connection, requiresLeader: Bool) {
-        (self.method, self.connection, self.requiresLeader) = (method, connection, requiresLeader)
+        self.method = method
+        self.connection = connection
+        self.requiresLeader = requiresLeader
     }
 }
 

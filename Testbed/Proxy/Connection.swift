@@ -40,7 +40,10 @@ final class Connection {
         _ number: Int, of client: Client, to member: Member, _ ends: (DelayLine, DelayLine),
         in: Proxy
     ) {
-        (self.number, self.client, self.member, proxy) = (number, client, member, `in`)
+        self.number = number
+        self.client = client
+        self.member = member
+        proxy = `in`
         (outer, inner) = ends
     }
 
@@ -101,10 +104,13 @@ final class Connection {
     }
 
     private func report(_ observation: Observation) {
-        let (call, key) = (observation.call, ObjectIdentifier(observation.call))
+        let call = observation.call
+        let key = ObjectIdentifier(observation.call)
         switch observation {
         case .request(_, let message):
-            (call.request, calls[key], lastRequest) = (message, call, .now)
+            call.request = message
+            calls[key] = call
+            lastRequest = .now
             call.waitingSince = call.waitingSince ?? .now
         case .response:
             guard calls[key] != nil else { return }
@@ -136,7 +142,10 @@ final class Connection {
         for call in calls.values.sorted(by: { $0.began < $1.began }) {
             report(.ended(call, ending))
         }
-        (isOpen, observer, withheld, hold) = (false, nil, [], .nothing)
+        isOpen = false
+        observer = nil
+        withheld = []
+        hold = .nothing
         outer.close()
         inner.close()
         proxy.closed(self, byClient: ending == .canceled)

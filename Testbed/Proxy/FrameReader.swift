@@ -83,7 +83,8 @@ final class FrameReader {
     private func inflateBlock() -> [String: String] {
         var fields: [String: String] = [:]
         block.withUnsafeBufferPointer { all in
-            var (offset, flags) = (0, Int32(0))
+            var offset = 0
+            var flags = Int32(0)
             while flags & Int32(NGHTTP2_HD_INFLATE_FINAL.rawValue) == 0 {
                 var field = nghttp2_nv()
                 let count = nghttp2_hd_inflate_hd2(

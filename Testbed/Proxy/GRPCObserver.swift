@@ -73,7 +73,8 @@ final class GRPCObserver: Observer {
         -> [[UInt8]]
     {
         bytes.withUnsafeBytes { all in
-            var (rest, messages) = (all, [[UInt8]]())
+            var rest = all
+            var messages = [[UInt8]]()
             while !rest.isEmpty {
                 switch reader.next(&rest, bytesMax: observedBytesMax, allowsCompressed: true) {
                 case .message(let message): messages.append(message)

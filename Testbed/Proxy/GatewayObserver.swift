@@ -15,7 +15,10 @@ final class GatewayObserver: Observer {
         var response: [UInt8] = []
         var status = RPCStatus.ok
 
-        init(_ call: Call, _ route: GatewayRoute) { (self.call, self.route) = (call, route) }
+        init(_ call: Call, _ route: GatewayRoute) {
+            self.call = call
+            self.route = route
+        }
     }
 
     private let decoder = HTTP1Decoder()
@@ -107,7 +110,8 @@ final class GatewayObserver: Observer {
     }
 
     private static func messages(_ text: [UInt8], _ type: Int) -> [[UInt8]] {
-        var (source, messages) = (MessageFromJSON(text), [[UInt8]]())
+        var source = MessageFromJSON(text)
+        var messages = [[UInt8]]()
         do {
             while let message = try source.next(type) { messages.append(message) }
             return messages

@@ -47,7 +47,8 @@ private nonisolated final class Parsers {
     private static var limits: NIOHTTPDecoderLimitConfiguration {
         // The limits are generous, because it is the member that decides which requests to refuse.
         var limits = NIOHTTPDecoderLimitConfiguration()
-        (limits.maxHeaderFieldSize, limits.maxHeaderFieldCount) = (1 << 20, 1 << 15)
+        limits.maxHeaderFieldSize = 1 << 20
+        limits.maxHeaderFieldCount = 1 << 15
         return limits
     }
 
@@ -80,7 +81,8 @@ private nonisolated final class Parsers {
         guard let parts: [HTTPClientResponsePart] = responses?.parse(bytes) else { return nil }
         for case (let index, .head(let head)) in parts.enumerated()
         where head.status == .switchingProtocols {
-            (requests, responses) = (nil, nil)
+            requests = nil
+            responses = nil
             return Array(parts[..<index])
         }
         return parts

@@ -25,7 +25,10 @@ final class Proxy {
     private var pauseCount = 0
     private var waiting: [CheckedContinuation<Void, Never>] = []
 
-    init(_ journal: Journal) { (self.journal, program) = (journal, Program(journal)) }
+    init(_ journal: Journal) {
+        self.journal = journal
+        program = Program(journal)
+    }
 
     func listen(for member: Member) async throws {
         try await member.clientPort.listen(tls: tls) { await self.serve($0, for: member) }

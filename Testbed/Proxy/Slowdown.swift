@@ -40,7 +40,8 @@ final class DelayLine {
     private var reader: Task<Void, any Error>?
 
     init(_ socket: Socket, _ slowdown: Slowdown) {
-        (self.socket, self.slowdown) = (socket, slowdown)
+        self.socket = socket
+        self.slowdown = slowdown
         reader = Task {
             defer { queue.continuation.finish() }
             while let bytes = await socket.read() {
@@ -67,7 +68,8 @@ final class DelayLine {
                 try await slowdown.wait(
                     until: Moment.now.after(microseconds: .seconds(UInt64(part.count)) / rate))
             }
-            (current, queuedBytes) = (current.dropFirst(part.count), queuedBytes - part.count)
+            current = current.dropFirst(part.count)
+            queuedBytes = queuedBytes - part.count
             return reader == nil ? nil : Array(part)
         } catch {
             return nil

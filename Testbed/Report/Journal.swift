@@ -32,7 +32,9 @@ final class Journal {
     private let ignoredRules: Set<Rule>
 
     init(grace: UInt64, ignoring rules: Set<Rule> = [], isService: Bool = false) {
-        (self.grace, ignoredRules, self.isService) = (grace, rules, isService)
+        self.grace = grace
+        ignoredRules = rules
+        self.isService = isService
     }
 
     var isFaultActive: Bool { bands.last?.to == .never }
@@ -148,7 +150,8 @@ final class Journal {
 
     func record(_ observation: Observation) {
         let connection = observation.call.connection
-        var (from, to) = (connection.member.index, connection.client.lane)
+        var from = connection.member.index
+        var to = connection.client.lane
         if case .request = observation {
             swap(&from, &to)
             requestCount += 1

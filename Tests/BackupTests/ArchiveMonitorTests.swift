@@ -17,7 +17,11 @@ import Testing
     private func at(_ second: UInt64) -> Tick { Tick(milliseconds: second * 1000) }
 
     private func report(revision: Int64) -> ArchiveProgress {
-        .with { ($0.writer, $0.revision, $0.hash) = (writer.rawValue, revision, UInt64(revision)) }
+        .with {
+            $0.writer = writer.rawValue
+            $0.revision = revision
+            $0.hash = UInt64(revision)
+        }
     }
 
     @Test("archive: a follower that falls behind while it writes the only chain shows as lag")

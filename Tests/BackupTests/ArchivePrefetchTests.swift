@@ -26,7 +26,8 @@ struct ArchivePrefetchTests {
 
     @Test("files arrive in order, and no more are ahead than the bounds allow", arguments: bounds)
     func bounded(bytes: Int, ahead: Int) throws {
-        let (started, list) = (Counter(), files(ahead + 20, bytes: bytes))
+        let started = Counter()
+        let list = files(ahead + 20, bytes: bytes)
         let prefetch = ArchivePrefetch(list, threads: 4) { path, _ in
             started.add()
             return Array(path.utf8)
@@ -60,7 +61,8 @@ struct ArchivePrefetchTests {
 
     @Test("canceling interrupts every request")
     func cancel() throws {
-        let (started, stopped) = (Counter(), Counter())
+        let started = Counter()
+        let stopped = Counter()
         let prefetch = ArchivePrefetch(files(9), threads: 3) { _, stopping in
             started.add()
             if !stopping.pause(until: MonotonicClock.nanoseconds + 600_000_000_000) {
@@ -102,7 +104,8 @@ struct ArchivePrefetchTests {
         "a listing from a known end omits older files, and still finds the end of a log that has shrunk"
     )
     func listing() throws {
-        let (volume, folder) = (ModelPlace.Volume(ModelTime()), name.path + SegmentName.folder)
+        let volume = ModelPlace.Volume(ModelTime())
+        let folder = name.path + SegmentName.folder
         let log = [segment(1, 2), segment(3, 4), segment(5, 6)]
         volume.createFolder(folder)
         for file in log { try volume.write(folder + file.text, []) }

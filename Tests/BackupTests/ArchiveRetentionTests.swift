@@ -20,7 +20,8 @@ import Testing
             let end = ArchivePosition(index: index, hash: index, revision: 1, second: second)
             let name = BaseName(start: index, nonce: 0, end: end, since: second)
             var manifest = BaseManifest(writer: writer, isOrdered: true)
-            (manifest.predecessors, manifest.age) = (predecessors, second * 1000)
+            manifest.predecessors = predecessors
+            manifest.age = second * 1000
             let path = chain.path + BaseName.folder + name.text
             try store.write(path, ArchiveFile.seal(manifest.encoded(), as: path))
         }

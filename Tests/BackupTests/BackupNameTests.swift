@@ -37,7 +37,8 @@ import Testing
             BackupName(
                 clusterID: 1, at: WallTime(millisecondsSince1970: seconds * 1000), revision: 1)
         }
-        let (old, now) = ([made(100), made(200), made(300)], made(400))
+        let old = [made(100), made(200), made(300)]
+        let now = made(400)
         let future = [made(9_000_000), made(9_100_000)]
         func surplus(_ names: [BackupName], keep: Int) -> [BackupName] {
             BackupWriter.surplus(names, keep: keep, created: now, now: now)

@@ -71,7 +71,8 @@ import Testing
 
     @Test("age: another name or key is named as the cause")
     func causes() throws {
-        let (key, other) = (try RecoveryKey(), try RecoveryKey())
+        let key = try RecoveryKey()
+        let other = try RecoveryKey()
         let file = AgeStream.encrypt([1], as: "one", with: key)
         #expect(throws: AgeError.misnamed(writtenAs: "one")) {
             try AgeStream.decrypt(file, as: "two", with: [key])
@@ -103,9 +104,9 @@ import Testing
 
     @Test("archive: the newest key finds the former ones, and a former key opens nothing new")
     func formerKeys() throws {
-        let (volume, old, new) = (
-            ModelPlace.Volume(ModelTime()), try RecoveryKey(), try RecoveryKey()
-        )
+        let volume = ModelPlace.Volume(ModelTime())
+        let old = try RecoveryKey()
+        let new = try RecoveryKey()
         let record = RecoveryRecord.with { $0.timeline = 1 << 63 }
         volume.createFolder("chain/")
         let before = EncryptedArchive(volume, keys: [old])
@@ -122,7 +123,8 @@ import Testing
 
     @Test("archive: a clock jump that no member has written is not listed")
     func forgedJump() throws {
-        let (volume, folder) = (ModelPlace.Volume(ModelTime()), "chain/clock/")
+        let volume = ModelPlace.Volume(ModelTime())
+        let folder = "chain/clock/"
         let archive = EncryptedArchive(volume, keys: [try RecoveryKey()])
         let names = [1, 2].map { NumberedName.text([$0, 5, 9], ".jump") }
         volume.createFolder(folder)

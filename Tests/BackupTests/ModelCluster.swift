@@ -23,7 +23,8 @@ final class ModelCluster {
         var errors: [Int64]
 
         init(_ time: ModelTime, count: Int) {
-            (self.time, errors) = (time, Array(repeating: 0, count: count))
+            self.time = time
+            errors = Array(repeating: 0, count: count)
         }
 
         func read(_ member: Int) -> ClockReading {
@@ -67,9 +68,10 @@ final class ModelCluster {
         isPerMember: Bool, seed: UInt64
     ) throws {
         let clocks = Clocks(time, count: count)
-        (self.clocks, self.history, self.place, self.isPerMember) = (
-            clocks, history, place, isPerMember
-        )
+        self.clocks = clocks
+        self.history = history
+        self.place = place
+        self.isPerMember = isPerMember
         generator = SeededGenerator(seed: seed)
         world = try ClusterWorld(count, stored: stored, ids: ids) { settings in
             let member =
@@ -94,9 +96,8 @@ final class ModelCluster {
     private func process(of member: Int, hasFlags: Bool) -> Process {
         var settings = ArchiverSettings(
             rpoMilliseconds: Self.rpoMilliseconds, retentionSeconds: Self.retentionSeconds)
-        (settings.destination, settings.member) = (
-            place.location, isPerMember ? MemberID(world.ids[member]) : .nobody
-        )
+        settings.destination = place.location
+        settings.member = isPerMember ? MemberID(world.ids[member]) : .nobody
         settings.startSecond = clocks.read(member).second
         let archiver = Archiver(
             settings, store: place.opened(place), pages: world[member].pages,
@@ -194,7 +195,8 @@ final class ModelCluster {
         let newest = try world[leader].read { (reader, _) throws(StorageError) in
             try RevisionTimes(connection: reader.connection).span(atOrBefore: .max)?.second ?? 0
         }
-        let (reading, term) = (clocks.read(leader), world[leader].status.raft.term.rawValue)
+        let reading = clocks.read(leader)
+        let term = world[leader].status.raft.term.rawValue
         if processes[leader].clockWatch.isCheckDue(reading, term: term, newest: { newest }) {
             _ = world.ask(leader, .control(.archive(ArchiveRequest(.checkClock))))
         }
@@ -202,7 +204,8 @@ final class ModelCluster {
             let record = try world[member].read { (reader, _) throws(StorageError) in
                 try ArchiveRecord(storedOn: reader.connection)
             }
-            let (archiver, hasTurn) = (processes[member].archiver, isPerMember || member == leader)
+            let archiver = processes[member].archiver
+            let hasTurn = isPerMember || member == leader
             if let archiver, hasTurn {
                 _ = run(archiver, of: member, isLast: false)
                 processes[member].monitor.noteWriting(

@@ -116,7 +116,8 @@ final class OperatorModel {
         var left = seconds
         while left > 0 {
             let step = left > 4 && seconds - left >= 4 ? left - 4 : 1
-            (time.milliseconds, left) = (time.milliseconds + 1000 * step, left - step)
+            time.milliseconds = time.milliseconds + 1000 * step
+            left = left - step
             try production.poll()
             try copy?.poll()
         }
@@ -223,7 +224,8 @@ final class OperatorModel {
         time.milliseconds += 1000
         truth.append((time.milliseconds - 1000, nil))
         time.milliseconds += 10_000
-        let (disk, bump) = (SimulatedDisk(), Int64(pick([0, 1000, 1000])))
+        let disk = SimulatedDisk()
+        let bump = Int64(pick([0, 1000, 1000]))
         try store(rebuild, on: disk, bump: bump)
         var history = production.history.filter { $0.revision <= target.revision }
         if bump > 0 {

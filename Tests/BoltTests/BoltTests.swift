@@ -58,7 +58,8 @@ import Testing
 
     @Test("bbolt: a tree made by hand, with a branch over two leaves")
     func byHand() throws {
-        let (one, two) = (BoltPair([1], [10]), BoltPair([2], [20]))
+        let one = BoltPair([1], [10])
+        let two = BoltPair([2], [20])
         let file = BoltFiles.file(
             root: 3,
             pages: [

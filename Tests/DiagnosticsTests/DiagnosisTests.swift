@@ -11,12 +11,18 @@ import Testing
 @Suite struct DiagnosisTests {
     /// Three members that follow the first.
     private func reports(_ change: (inout MemberReport) -> Void) -> [MemberReport] {
-        let members = (1...3).map { id in
-            WireMember.with { ($0.id, $0.name, $0.clientURLs) = (id, "n\(id)", ["http://n:1"]) }
+        let members = (1...3).map { (id: UInt64) in
+            WireMember.with {
+                $0.id = id
+                $0.name = "n\(id)"
+                $0.clientURLs = ["http://n:1"]
+            }
         }
         return members.map { member in
             var report = MemberReport(id: member.id, clusterID: 7)
-            (report.members, report.term, report.leader) = (members, 2, 1)
+            report.members = members
+            report.term = 2
+            report.leader = 1
             report.restart = .empty
             change(&report)
             return report
@@ -33,9 +39,19 @@ import Testing
     /// The first finding if n3 and the learner n4 are down, and n1 has the newest configuration.
     private func lostQuorum(voters: [String], outgoing: [String] = []) -> Finding? {
         let all = reports {
-            $0.members.append(.with { ($0.id, $0.name, $0.isLearner) = (4, "n4", true) })
-            ($0.leader, $0.voters) = (0, ["1", "2", "3"])
-            if $0.id == 1 { ($0.voters, $0.outgoingVoters, $0.lastIndex) = (voters, outgoing, 1) }
+            $0.members.append(
+                .with {
+                    $0.id = 4
+                    $0.name = "n4"
+                    $0.isLearner = true
+                })
+            $0.leader = 0
+            $0.voters = ["1", "2", "3"]
+            if $0.id == 1 {
+                $0.voters = voters
+                $0.outgoingVoters = outgoing
+                $0.lastIndex = 1
+            }
         }
         return Survey(reports: Array(all.prefix(2))).availabilityFindings.first
     }
@@ -47,7 +63,8 @@ import Testing
     }
 
     @Test func aJointChangeCountsByItsWeakerHalf() {
-        let (weak, strong) = (["1", "3", "4"], ["1", "2", "3"])
+        let weak = ["1", "3", "4"]
+        let strong = ["1", "2", "3"]
         for (voters, outgoing) in [(weak, strong), (strong, weak)] {
             let finding = lostQuorum(voters: voters, outgoing: outgoing)
             #expect(finding?.evidence.first == "1 of 3 voters can be found, and a quorum is 2.")
@@ -62,7 +79,12 @@ import Testing
     @Test(arguments: [false, true])
     func promotionsAreAdvisedOnlyWhileAllVotersWork(isVoterHung: Bool) {
         var all = reports { report in
-            report.members += [4, 5].map { id in .with { ($0.id, $0.isLearner) = (id, true) } }
+            report.members += [4, 5].map { (id: UInt64) in
+                .with {
+                    $0.id = id
+                    $0.isLearner = true
+                }
+            }
         }
         all += [4, 5].map { (id: UInt64) in
             var learner = all[0]
@@ -171,7 +193,11 @@ import Testing
         let unit = try fix(Supervisor.with { $0.unit = "etcd.service" })
         #expect(unit.contains("systemctl restart --no-block etcd\""))
         #expect(unit.contains("journalctl -u etcd -e"))
-        let pod = try fix(Supervisor.with { ($0.pod, $0.namespace) = ("store-2", "db") })
+        let pod = try fix(
+            Supervisor.with {
+                $0.pod = "store-2"
+                $0.namespace = "db"
+            })
         #expect(pod.contains("kubectl -n db logs store-2") && !pod.contains("systemctl"))
         let unknown = try fix(nil)
         #expect(!unknown.contains("systemctl"))
@@ -188,7 +214,8 @@ import Testing
     @Test func aLeaderWithoutCommittedEntriesIsCritical() {
         var diverged = reports {
             $0.lastIndex = $0.id == 3 ? 29 : 10
-            ($0.committed, $0.applied) = ($0.lastIndex, $0.lastIndex)
+            $0.committed = $0.lastIndex
+            $0.applied = $0.lastIndex
         }
         let leader = diverged[0]
         for index in 1...2 { diverged[index].compare(withLater: [leader]) }
@@ -199,7 +226,8 @@ import Testing
 
     @Test func entriesInFlightAreNoLag() {
         let busy = reports {
-            ($0.committed, $0.earlierCommitted) = (90_000, 50_000)
+            $0.committed = 90_000
+            $0.earlierCommitted = 50_000
             $0.applied = $0.id == 1 ? 90_000 : 50_000
         }
         #expect(Diagnosis(Survey(reports: busy), ignoring: [.noBackups]).findings.isEmpty)

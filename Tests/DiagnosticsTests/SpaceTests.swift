@@ -79,14 +79,19 @@ import Testing
         -> [Finding]
     {
         let members = (1...2).map { (id: UInt64) in
-            WireMember.with { ($0.id, $0.name) = (id << 32, "n\(id)") }
+            WireMember.with {
+                $0.id = id << 32
+                $0.name = "n\(id)"
+            }
         }
         let reports = try members.map { member in
             var report = MemberReport(id: member.id, clusterID: 7)
-            (report.members, report.term, report.leader, report.alarms) = (
-                members, 2, 1 << 32, alarms
-            )
-            (report.databaseBytes, report.bytesInUse) = (900 * Self.megabyte, 900 * Self.megabyte)
+            report.members = members
+            report.term = 2
+            report.leader = 1 << 32
+            report.alarms = alarms
+            report.databaseBytes = 900 * Self.megabyte
+            report.bytesInUse = 900 * Self.megabyte
             report.quotaBytes = (full ? 1000 : 8000) * Self.megabyte
             report.space = member.name == "n2" ? space : nil
             return try MemberReport(decoding: report.encoded())

@@ -12,15 +12,20 @@ import Testing
         down: [UInt64] = [], learners: [UInt64] = [],
         _ change: (inout MemberReport) -> Void = { _ in }
     ) -> StopVerdict.Outcome {
-        let members = (1...5).map { id in
+        let members = (1...5).map { (id: UInt64) in
             WireMember.with {
-                ($0.id, $0.name, $0.isLearner) = (id, "n\(id)", learners.contains(id))
+                $0.id = id
+                $0.name = "n\(id)"
+                $0.isLearner = learners.contains(id)
             }
         }
         let reports = members.filter { !down.contains($0.id) }.map { member in
             var report = MemberReport(id: member.id, clusterID: 7)
             let peers = members.map(\.id).filter { $0 != member.id }
-            (report.members, report.term, report.leader, report.applied) = (members, 2, 1, 100)
+            report.members = members
+            report.term = 2
+            report.leader = 1
+            report.applied = 100
             report.links = peers.map { LinkReport(member: $0, isConnected: !down.contains($0)) }
             report.restart = .with { check in
                 check.number = 1
@@ -44,7 +49,8 @@ import Testing
 
     @Test func noMemberMayStopDuringASwap() {
         func swap(_ report: inout MemberReport) {
-            (report.voters, report.outgoingVoters) = (["1", "2", "3"], ["2", "3", "4"])
+            report.voters = ["1", "2", "3"]
+            report.outgoingVoters = ["2", "3", "4"]
             report.lastIndex = 100
         }
         #expect(outcome(swap) == .no)

@@ -9,7 +9,8 @@ import Testing
 @Suite struct DetectorTests {
     private static var configuration: Configuration {
         var configuration = Configuration(id: MemberID(1), seed: 1)
-        (configuration.electionTimeoutTicks, configuration.heartbeatTicks) = (1000, 100)
+        configuration.electionTimeoutTicks = 1000
+        configuration.heartbeatTicks = 100
         return configuration
     }
 

@@ -34,7 +34,8 @@ import Testing
         let all = (0..<100).map { UInt8(truncatingIfNeeded: $0 * 151 + 7) }
         let whole = martlet_crc32c(0, all, all.count)
         for count in 0...all.count {
-            let (head, tail) = (Array(all[..<count]), Array(all[count...]))
+            let head = Array(all[..<count])
+            let tail = Array(all[count...])
             let begun = martlet_crc32c(0, head, head.count)
             let ended = martlet_crc32c(begun, tail, tail.count)
             #expect(portable(head) == begun)

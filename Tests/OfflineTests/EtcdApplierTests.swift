@@ -64,7 +64,8 @@ import Testing
     @Test(
         "applier: requests that all etcd releases allow are applied; those all refuse are refused")
     func common() throws {
-        let (put, other) = (PutRequest(key: "/a"), PutRequest(key: "/b"))
+        let put = PutRequest(key: "/a")
+        let other = PutRequest(key: "/b")
         #expect(try applier.apply(.put(put), by: user("u")) == .applied)
         #expect(try applier.apply(txn(.put(put)), by: user("u")) == .applied)
         let revision = rig.executor.keys.revision
@@ -135,7 +136,8 @@ import Testing
 
     @Test("applier: anyone may revoke an empty lease; one with keys needs write permission")
     func revokes() throws {
-        let (leased, free) = (LeaseRevokeRequest(id: 7), LeaseRevokeRequest(id: 8))
+        let leased = LeaseRevokeRequest(id: 7)
+        let free = LeaseRevokeRequest(id: 8)
         #expect(try applier.apply(.leaseRevoke(leased), by: user("u")) == .refused)
         #expect(try applier.apply(.leaseRevoke(leased), by: .anonymous) == .refused)
         #expect(try applier.apply(.leaseRevoke(free), by: .anonymous) == .applied)

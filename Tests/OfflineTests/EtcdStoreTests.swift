@@ -109,7 +109,8 @@ import Testing
         let connection = try Connection(path: ":memory:")
         try Schema.create(on: connection)
         // Given alarms of a full quota, of a full disk and of an operator, and a corrupted member
-        let (quota, disk): (UInt64, UInt64) = (0xcdf8_1819_4e3a_8c32, 6)
+        let quota: UInt64 = 0xcdf8_1819_4e3a_8c32
+        let disk: UInt64 = 6
         let lasting = [
             AlarmRow(member: 6, kind: AlarmType.corrupt.rawValue),
             AlarmRow(member: 7, kind: AlarmType.noSpace.rawValue),
@@ -142,7 +143,8 @@ import Testing
                 Issue.record("\(error)")
             }
         }
-        let (inDirectory, alone) = ("\(folder)/member/snap/db", "\(folder)/db")
+        let inDirectory = "\(folder)/member/snap/db"
+        let alone = "\(folder)/db"
         for path in [inDirectory, alone] { try write(["key": [Self.put(1)]], to: path) }
         let disk = PosixDisk()
         do {

@@ -113,7 +113,12 @@ import Testing
             (request("QGET", "/1/dir/b"), 1),
             (request("PUT", "/0/members/1/attributes") { $0.value = "{}" }, 1),
             // etcd fails on that, and changes nothing.
-            (request("PUT", "/1/dir") { ($0.previousExists, $0.expiration) = (true, 1) }, 1),
+            (
+                request("PUT", "/1/dir") {
+                    $0.previousExists = true
+                    $0.expiration = 1
+                }, 1
+            ),
             (request("SYNC") { $0.time = Self.end - 1 }, 1),
             (request("SYNC") { $0.time = Self.end }, 0),
         ]
@@ -127,13 +132,16 @@ import Testing
     @Test("v2 from etcd: up to 3.4 a directory got another time to live, which uses up an index")
     func directoryUpdate() throws {
         let update = request("PUT", "/1/dir") {
-            ($0.previousExists, $0.isDirectory, $0.expiration) = (true, true, Self.end)
+            $0.previousExists = true
+            $0.isDirectory = true
+            $0.expiration = Self.end
         }
         let older = Self.saved.replacing("3.5.0", with: "3.4.0")
         let dir = "{\"key\":\"/dir\",\"dir\":true,"
         // A request without any effect still sets the time from which TTLs continue.
         let failing = request("PUT", "/1/missing") {
-            ($0.previousExists, $0.expiration) = (true, Self.end)
+            $0.previousExists = true
+            $0.expiration = Self.end
         }
         #expect(try Store(Self.saved, [update]).read() == Store(Self.saved, [failing]).read())
         let text = try Store(older, [update]).read()
@@ -149,7 +157,10 @@ import Testing
     func firstUser() throws {
         let none = "{\"Root\":{\"Children\":{\"1\":{\"Children\":{}}}},\"CurrentIndex\":7}"
         func makes(_ path: String) -> EtcdV2Request {
-            request("PUT", path) { ($0.isDirectory, $0.previousExists) = (true, false) }
+            request("PUT", path) {
+                $0.isDirectory = true
+                $0.previousExists = false
+            }
         }
         let steps = ["/2", "/2/users", "/2/roles", "/2", "/2/users", "/1/a"].map(makes)
         #expect(try Store(none, steps).response("/a").index == 11)
@@ -160,8 +171,14 @@ import Testing
     func overflow() throws {
         let steps = [
             request("PUT", "/1/new") { $0.expiration = -1 },
-            request("PUT", "/1/created") { ($0.previousExists, $0.expiration) = (false, -1) },
-            request("PUT", "/1/a") { ($0.previousExists, $0.expiration) = (true, -1) },
+            request("PUT", "/1/created") {
+                $0.previousExists = false
+                $0.expiration = -1
+            },
+            request("PUT", "/1/a") {
+                $0.previousExists = true
+                $0.expiration = -1
+            },
             request("SYNC") { $0.time = Self.end - 1 },
         ]
         let text = try Store(Self.saved, steps).read()

@@ -23,7 +23,8 @@ import Testing
 
     /// The messages and the failure of a query whose worker sends these bytes.
     private func run(_ script: [UInt8]) throws -> ([[UInt8]], QueryFailure?) {
-        let (rig, worker) = (try ReplicaRig.started(), ScriptedWorker(script))
+        let rig = try ReplicaRig.started()
+        let worker = ScriptedWorker(script)
         let query = try Query("", on: rig.pages, in: QuerySlots(makeWorker: { worker }))
         var parts: [[UInt8]] = []
         while let part = query.next() { parts.append(part) }
@@ -60,7 +61,8 @@ import Testing
     func job() throws {
         var job = QueryJob(sql: "SELECT 'ä'", pageCount: 7, memoryBytesMax: 9)
         job.statistics.clients[.init(address: "a", user: "")] = [1, 0, 3, 4]
-        (job.statistics.revision, job.statistics.seconds) = (5, 2.5)
+        job.statistics.revision = 5
+        job.statistics.seconds = 2.5
         let copy = try QueryJob(decoding: job.encoded())
         #expect((copy.sql, copy.pageCount, copy.memoryBytesMax) == (job.sql, 7, 9))
         #expect(copy.statistics.clients == job.statistics.clients)

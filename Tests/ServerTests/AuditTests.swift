@@ -113,14 +113,18 @@ import Transport
     func record() {
         var record = AuditRecord(rpc: "/etcdserverpb.KV/Put", remote: "127.0.0.1:9")
         record.subject = AuditSubject.fields(of: .put, PutRequest(key: "k").encoded())
-        (record.requestBytes, record.responseBytes, record.microseconds) = (3, 30, 120)
+        record.requestBytes = 3
+        record.responseBytes = 30
+        record.microseconds = 120
         record.code = .ok
         #expect(
             text(record.line(at: WallTime(millisecondsSince1970: 0)))
                 == #"{"ts":"1970-01-01T00:00:00.000Z","event":"call","rpc":"/etcdserverpb.KV/Put","#
                 + #""remote":"127.0.0.1:9","key":"k","value_bytes":0,"request_bytes":3,"#
                 + #""response_bytes":30,"micros":120,"code":"OK"}"# + "\n")
-        (record.user, record.certificate, record.error) = ("alice", "client", "no \"such\"")
+        record.user = "alice"
+        record.certificate = "client"
+        record.error = "no \"such\""
         let full = text(record.line(at: WallTime(millisecondsSince1970: 0)))
         #expect(full.contains(#""user":"alice","certificate":"client","key""#))
         #expect(full.hasSuffix(#""error":"no \"such\""}"# + "\n"))

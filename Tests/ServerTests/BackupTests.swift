@@ -156,7 +156,8 @@ import Testing
     @Test("backup: throttling stops once the backup pins many pages in memory")
     func hurry() throws {
         let rig = try Rig()
-        let (stopping, done) = (StopSignal(), StopSignal())
+        let stopping = StopSignal()
+        let done = StopSignal()
         // Otherwise a failure would last for hours.
         let end = SystemThread {
             if done.pause(until: MonotonicClock.nanoseconds + 60_000_000_000) { stopping.trigger() }
@@ -188,7 +189,8 @@ import Testing
     func priority() throws {
         let rig = try Rig()
         let usual = Self.niceness()
-        let (turn, looked) = (Turn(), StopSignal())
+        let turn = Turn()
+        let looked = StopSignal()
         let scheduler = rig.scheduler {
             turn.isOwn.store(Self.niceness() == usual, ordering: .relaxed)
             looked.trigger()

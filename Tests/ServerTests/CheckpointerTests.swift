@@ -20,7 +20,8 @@ private final class CheckpointDriver {
     private var now = Tick(milliseconds: 0)
 
     init(_ work: CheckpointWork, _ pages: PageStore) {
-        (self.work, self.pages) = (work, pages)
+        self.work = work
+        self.pages = pages
         proceed()
     }
 

@@ -11,12 +11,14 @@ import Testing
 @Suite struct ComputePoolTests {
     @Test("pool: a ping waits for a hung job, although other jobs finish")
     func hungJob() throws {
-        let (pool, group) = (
-            ComputePool(threads: 2), MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        )
-        let (began, released, finished) = (StopSignal(), StopSignal(), StopSignal())
+        let pool = ComputePool(threads: 2)
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let began = StopSignal()
+        let released = StopSignal()
+        let finished = StopSignal()
         let acknowledged = StopSignal()
-        let (loop, deadline) = (group.next(), MonotonicClock.nanoseconds + 600_000_000_000)
+        let loop = group.next()
+        let deadline = MonotonicClock.nanoseconds + 600_000_000_000
         func run(_ work: @escaping @Sendable () -> Bool) {
             loop.execute {
                 let done: (Bool) -> Void = { _ in finished.trigger() }

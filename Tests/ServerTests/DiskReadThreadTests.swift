@@ -31,7 +31,8 @@ private final class GatedFile: DiskFile {
     private func read(
         _ thread: DiskReadThread, _ file: GatedFile, at offset: UInt64, afterCalls: Int
     ) throws -> [UInt8] {
-        var (bytes, calls) = ([UInt8](repeating: 0, count: 2), 0)
+        var bytes = [UInt8](repeating: 0, count: 2)
+        var calls = 0
         let count = try bytes.withUnsafeMutableBytes {
             try thread.read(into: $0, at: offset) {
                 calls += 1
@@ -59,7 +60,8 @@ private final class GatedFile: DiskFile {
         let file = GatedFile()
         let thread = DiskReadThread(file)
         defer { thread.stop() }
-        var (bytes, calls) = ([UInt8](repeating: 0, count: 2), 0)
+        var bytes = [UInt8](repeating: 0, count: 2)
+        var calls = 0
         _ = try bytes.withUnsafeMutableBytes {
             try thread.read(into: $0, at: 1) {
                 calls += 1

@@ -21,7 +21,9 @@ import Testing
             for number in 0..<50 { _ = rig.ask(.put("k\(number)", "v")) }
             while try !rig.checkpointStep(pages: 64) { rig.settle() }
             #expect(try rig.content().keys.count == 50)
-            (replica, pages, log) = (rig.replica, rig.pages, rig.log)
+            replica = rig.replica
+            pages = rig.pages
+            log = rig.log
             #expect(replica != nil && pages != nil && log != nil)
         }
         #expect(replica == nil)
@@ -35,7 +37,8 @@ import Testing
         weak var metrics: Metrics?
         do {
             let running = try RunningNode()
-            (pages, metrics) = (running.node.pages, running.node.metrics)
+            pages = running.node.pages
+            metrics = running.node.metrics
             // A stream that needs a leader is looked after until long after its end.
             let client = try running.client()
             client.post(

@@ -26,13 +26,15 @@ import Testing
 
     @Test("the same members in another order are no change")
     func unchanged() {
-        let (first, second) = (row(1, "n1"), row(2, "n2"))
+        let first = row(1, "n1")
+        let second = row(2, "n2")
         #expect(messages([first, second], [second, first]).isEmpty)
     }
 
     @Test("a member is added, promoted, demoted and removed")
     func roles() {
-        let (voter, learner) = (row(4, "n4"), row(4, "n4", .joining))
+        let voter = row(4, "n4")
+        let learner = row(4, "n4", .joining)
         #expect(messages([], [learner]) == ["added n4 as a learner"])
         #expect(messages([learner], [voter]) == ["promoted n4 to voter"])
         #expect(messages([voter], [learner]) == ["demoted n4 to learner"])

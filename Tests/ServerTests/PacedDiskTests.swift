@@ -30,7 +30,8 @@ import Testing
     private func write(
         megabytes: Int, to file: any DiskFile, on device: ModelDisk, isLogBusy: Bool = true
     ) throws -> Double {
-        let (run, start) = ([UInt8](repeating: 1, count: 256 << 10), device.now)
+        let run = [UInt8](repeating: 1, count: 256 << 10)
+        let start = device.now
         for index in 0..<megabytes * 4 {
             if isLogBusy {
                 syncs.begin()
@@ -182,7 +183,8 @@ private final class ModelDisk: Disk, DiskFile {
                 $0 + model.requestMicroseconds + UInt64($1.count) / model.bytesPerMicrosecond
             }
             state.microseconds += time
-            (state.longest, state.pending) = (max(state.longest, time), [])
+            state.longest = max(state.longest, time)
+            state.pending = []
             return state.failure.take()
         }
         if let failure { throw failure }

@@ -20,7 +20,8 @@ import Testing
     @Test("read-ahead: a scan among scattered reads gets adjacent windows of bounded size")
     func scan() {
         var detector = ScanDetector()
-        var (offset, windows) = (UInt64(0), [Range<UInt64>]())
+        var offset = UInt64(0)
+        var windows = [Range<UInt64>]()
         for step: UInt64 in 1...40 {
             _ = detector.missed(at: step << 30)
             // The reader is faster than the disk, so it misses at the start of each window.

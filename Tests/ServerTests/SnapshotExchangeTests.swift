@@ -54,7 +54,8 @@ import Transport
         let repeats = RepeatedSnapshotDetector(lines.logger)
         func ask(_ index: UInt64, wanted: [UInt32] = [], minute: UInt64) throws {
             var state = StoreState.empty
-            (state.index, state.pageCount) = (index, 9)
+            state.index = index
+            state.pageCount = 9
             let have = try #require(SnapshotBaseline(state, wanted: wanted))
             repeats.requested(have, by: 0xb2, at: Tick(milliseconds: minute * 60_000))
         }

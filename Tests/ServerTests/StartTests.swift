@@ -186,7 +186,8 @@ import Transport
             logger: Self.logger, respond: { _, bytes, _ in bytes.reversed() })
         let proxy = try #require(SilentPort())
         let relay = SystemThread {
-            let (first, second) = (proxy.take(), proxy.take())
+            let first = proxy.take()
+            let second = proxy.take()
             if number == 2 { close(second) }
             proxy.forward(number == 1 ? second : first, to: path)
             if number == 1 { close(first) }
@@ -235,7 +236,10 @@ extension StartTests {
                 .flatMap(MigrationResponse.init(valid:))?.isGranted
         }
         func piece() -> [UInt8]? {
-            let request = MigrationChunkRequest.with { ($0.from, $0.digest) = (4, image.digest) }
+            let request = MigrationChunkRequest.with {
+                $0.from = 4
+                $0.digest = image.digest
+            }
             return client.sendRequest(url, .migrationChunk, request.encoded())
         }
         // When an unlisted member asks, then it gets no response without sufficient evidence

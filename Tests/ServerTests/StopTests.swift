@@ -11,7 +11,8 @@ import Testing
     @Test("stop: a client that waits for a lock is notified, and not waited for")
     func lock() throws {
         let running = try RunningNode()
-        let (holder, waiter) = (try running.client(), try running.client())
+        let holder = try running.client()
+        let waiter = try running.client()
         holder.post("/v3/lock/lock", #"{"name":"YQ=="}"#)
         #expect(holder.read().contains("200 OK"))
         waiter.post("/v3/lock/lock", #"{"name":"YQ=="}"#)

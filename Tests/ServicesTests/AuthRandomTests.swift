@@ -25,7 +25,8 @@ import Testing
             $0.formUnion(ModelKeys.keys($1.key, $1.rangeEnd))
         }
         for _ in 0..<50 {
-            let (key, rangeEnd) = (ModelKeys.key(&random), ModelKeys.rangeEnd(&random))
+            let key = ModelKeys.key(&random)
+            let rangeEnd = ModelKeys.rangeEnd(&random)
             let asked = ModelKeys.keys(key, rangeEnd).union([key])
             let bounds = KeyBounds(key: Bytes(key), rangeEnd: Bytes(rangeEnd))
             #expect(
@@ -171,7 +172,8 @@ import Testing
     }
 
     private func checkWatch(_ random: inout WireRandom, _ subject: Subject) throws {
-        let (key, rangeEnd) = (ModelKeys.key(&random), ModelKeys.rangeEnd(&random))
+        let key = ModelKeys.key(&random)
+        let rangeEnd = ModelKeys.rangeEnd(&random)
         let create = WatchCreateRequest(key: Bytes(key), rangeEnd: Bytes(rangeEnd))
         guard !create.isRangeEmpty else { return }
         let call = subject.rig.call(

@@ -15,7 +15,8 @@ import Testing
     @Test("tickets: a response finds its call once")
     func once() {
         var table = CallTable(loop: 3)
-        let (first, second) = (FakeCall(), FakeCall())
+        let first = FakeCall()
+        let second = FakeCall()
         let one = table.insert(first, .unary, deadline: Self.tick(1))
         let two = table.insert(
             second, .stream(KeepAliveStream(call: second), requestNumber: 0), deadline: Self.tick(1)
@@ -49,7 +50,8 @@ import Testing
     @Test("tickets: a late response does not reach the next call in the same slot")
     func generations() {
         var table = CallTable(loop: 0)
-        let (first, second) = (FakeCall(), FakeCall())
+        let first = FakeCall()
+        let second = FakeCall()
         let old = table.insert(first, .unary, deadline: Self.tick(1))
         #expect(table.takeExpired(now: Self.tick(1)).map { $0.call === first } == [true])
         let new = table.insert(second, .unary, deadline: Self.tick(9))

@@ -28,7 +28,8 @@ private final class ColdRig {
 
     init(listBytesMax: Int = .max) throws {
         var limits = RouterLimits()
-        (limits.listBytesMax, limits.partsEncodedBytesMax) = (listBytesMax, 0)
+        limits.listBytesMax = listBytesMax
+        limits.partsEncodedBytesMax = 0
         let first = try ReplicaRig.started()
         for number in 0..<2 * Self.keys {
             let key = Self.key(number * 37 % Self.keys)
@@ -46,7 +47,9 @@ private final class ColdRig {
 
     /// Evicts all but the first pages, which have the schema and the small tables.
     func cool() {
-        (cached, misses, waitsOnLoop) = (Set((0..<24).map { $0 * 4096 }), 0, 0)
+        cached = Set((0..<24).map { $0 * 4096 })
+        misses = 0
+        waitsOnLoop = 0
         rig.rig.pages.fileCache.state = .partial
         rig.rig.disk.isCached = { [weak self] path, offset, waits in
             guard let self, path == "data/db" else { return true }
@@ -101,9 +104,19 @@ private final class ColdRig {
     private static var calls: [(Method, [UInt8])] {
         let ranges = [
             get, list(), list { $0.limit = 20 }, list { $0.revision = 100 },
-            list { ($0.revision, $0.limit) = (100, 20) },
-            list { ($0.revision, $0.countOnly) = (100, true) },
-            list { ($0.sortTarget, $0.sortOrder, $0.limit) = (.value, .descend, 30) },
+            list {
+                $0.revision = 100
+                $0.limit = 20
+            },
+            list {
+                $0.revision = 100
+                $0.countOnly = true
+            },
+            list {
+                $0.sortTarget = .value
+                $0.sortOrder = .descend
+                $0.limit = 30
+            },
             list { $0.minModRevision = 120 },
         ]
         let future = list { $0.revision = 1 << 62 }
@@ -140,9 +153,8 @@ private final class ColdRig {
     func progress(evictionPeriod: Int) throws {
         let cold = try ColdRig()
         let expected = try Self.calls.map { try cold.result($0, $1) }
-        (cold.evictionPeriod, cold.rig.loop.isComputeFull) = (
-            evictionPeriod, evictionPeriod == .max
-        )
+        cold.evictionPeriod = evictionPeriod
+        cold.rig.loop.isComputeFull = evictionPeriod == .max
         for (index, (method, message)) in Self.calls.enumerated() {
             cold.cool()
             let isEqual = try cold.result(method, message) == expected[index]
@@ -199,10 +211,12 @@ private final class ColdRig {
         let cold = try ColdRig()
         cold.cool()
         let cache = cold.rig.rig.pages.fileCache
-        (cache.state, cache.millisecondsLeft) = (.preloading, 100)
+        cache.state = .preloading
+        cache.millisecondsLeft = 100
         _ = try cold.result(.txn, TxnRequest(success: [.range(Self.list())]).encoded())
         cold.cool()
-        (cache.state, cache.millisecondsLeft) = (.preloading, 100)
+        cache.state = .preloading
+        cache.millisecondsLeft = 100
         let list = cold.rig.call(.range, Self.list().encoded())
         _ = try cold.result(.range, Self.get.encoded())
         #expect(list.isOpen)

@@ -289,7 +289,8 @@ import Testing
         }
         #expect(chunks.last?.header.revision == 26 && chunks.last?.count == 25)
 
-        (request.sortTarget, request.sortOrder) = (.mod, .ascend)
+        request.sortTarget = .mod
+        request.sortOrder = .ascend
         #expect(
             rig.call(.rangeStream, request.encoded()).status
                 == EtcdError.rangeStreamSortOrder.status)

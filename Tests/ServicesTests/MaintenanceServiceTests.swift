@@ -44,7 +44,10 @@ import Testing
         ])
     func downgrade(version: String, error: EtcdError) throws {
         let rig = try RouterRig()
-        let request = DowngradeRequest.with { ($0.action, $0.version) = (.enable, version) }
+        let request = DowngradeRequest.with {
+            $0.action = .enable
+            $0.version = version
+        }
         #expect(rig.call(.downgrade, request.encoded()).status == error.status)
     }
 

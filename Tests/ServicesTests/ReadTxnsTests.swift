@@ -12,7 +12,13 @@ import Testing
 
 @Suite struct ReadTxnsTests {
     private static let list = TxnRequest.with {
-        $0.success = [.range(.with { ($0.key, $0.rangeEnd) = ([0], [0]) })]
+        $0.success = [
+            .range(
+                .with {
+                    $0.key = [0]
+                    $0.rangeEnd = [0]
+                })
+        ]
     }
 
     /// The part of a request router that reads, on a store with one key.
@@ -26,7 +32,8 @@ import Testing
     @Test("a transaction on single keys is served at once, and one with a range in a later step")
     func steps() throws {
         let (txns, rig) = try Self.made()
-        let (single, list) = (FakeCall(), FakeCall())
+        let single = FakeCall()
+        let list = FakeCall()
         try txns.begin(single, .with { $0.success = [.range(.with { $0.key = "k" })] }, 9)
         #expect(single.status == .ok)
         try txns.begin(list, Self.list, 9)

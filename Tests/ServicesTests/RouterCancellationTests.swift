@@ -272,7 +272,8 @@ import Testing
     @Test("G14: a connection that has filled the replica's queue is refused, and others are not")
     func flood() throws {
         let rig = try RouterRig()
-        let (flooding, other) = (ConnectionLoad(), ConnectionLoad())
+        let flooding = ConnectionLoad()
+        let other = ConnectionLoad()
         // Returns how many were refused.
         func send(_ count: Int, on load: ConnectionLoad) -> Int {
             for _ in 0..<count {

@@ -331,7 +331,8 @@ import Testing
     @Test("a list that waits for memory reclaims it from a stalled client")
     func waiting() throws {
         var limits = RouterLimits()
-        (limits.partsHeldBytesMax, limits.partsEncodedBytesMax) = (1, 0)
+        limits.partsHeldBytesMax = 1
+        limits.partsEncodedBytesMax = 0
         let rig = try filled(limits: limits)
         let first = stalled(rig)
         let second = stalled(rig)

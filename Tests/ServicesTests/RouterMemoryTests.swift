@@ -120,7 +120,8 @@ import Testing
 
     @Test("event loops share the slots for keepalives, and free them")
     func keepAlivesOfSeveralLoops() throws {
-        let (rig, shared) = (try ReplicaRig.started(), ClientMemory())
+        let rig = try ReplicaRig.started()
+        let shared = ClientMemory()
         let loops = (0..<5).map { _ in RouterRig(beside: rig, memory: shared) }
         #expect(
             loops.map { floodKeepAlives($0, on: ConnectionLoad()) } == [1000, 1000, 1000, 500, 250])

@@ -21,7 +21,8 @@ import Testing
             var lines: [String] = []
             let cursor = try ChangeCursor(reader: reader, from: PackedRevision(main: 0))
             while try cursor.next() {
-                let (place, change) = (cursor.revision, cursor.record)
+                let place = cursor.revision
+                let change = cursor.record
                 lines.append(
                     line(
                         place, cursor.key, change.isLive ? change : .missing,

@@ -125,7 +125,8 @@ import Testing
         }
         rig.rig.status.raft.leadsAsSoleVoter = false
         let path = V2Path(.keys, "/k".utf8)
-        var (events, ends) = (0, 0)
+        var events = 0
+        var ends = 0
         let refusal = try rig.router.v2.begin(
             V2WatchFilter(path, isRecursive: false),
             V2AccessRequirement(path, endsWithSlash: false, isWriting: false, isRecursive: false),

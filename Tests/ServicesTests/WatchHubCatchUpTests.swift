@@ -131,7 +131,8 @@ import Testing
     @Test("catch-up: a congested stream blocks no other stream, and nothing is read for it in vain")
     func congested() throws {
         let world = try Self.world()
-        let (slow, quick) = (world.stream(), world.stream())
+        let slow = world.stream()
+        let quick = world.stream()
         slow.buffer(WatchLimits.streamBufferedBytesMax + 1)
         try world.create(slow, key: "k", end: "l", from: 2)
         for _ in 0..<3 { try world.create(quick, key: "k", end: "l", from: 1000) }
@@ -185,7 +186,8 @@ import Testing
     @Test("catch-up: a watch that is nearly synced does not wait for one that is far behind")
     func nearlyThere() throws {
         let world = try Self.world()
-        let (far, near) = (world.stream(), world.stream())
+        let far = world.stream()
+        let near = world.stream()
         try world.create(far, key: "k", end: "l", from: 2)
         try world.create(near, key: "k", end: "l", from: Self.last - 5)
         Self.subscribe(world)
@@ -199,7 +201,8 @@ import Testing
     @Test("catch-up: compaction between two steps ends the watches that it overtakes, and no other")
     func compacted() throws {
         let world = try Self.world()
-        let (far, near) = (world.stream(), world.stream())
+        let far = world.stream()
+        let near = world.stream()
         try world.create(far, key: "k", end: "l", from: 2)
         try world.create(near, key: "k", end: "l", from: 2900)
         Self.subscribe(world)
@@ -247,7 +250,8 @@ import Testing
         arguments: [(20_000, [2, 3, 4, 4, 4, 4, 4]), (10_000, [2, 3])] as [(Int, [Int64])])
     func beforeLargeRevision(bytesMax: Int, sent: [Int64]) throws {
         let world = try WatchWorld()
-        (world.hub.limits.stepBytesMax, world.hub.limits.revisionBytesMax) = (10_000, bytesMax)
+        world.hub.limits.stepBytesMax = 10_000
+        world.hub.limits.revisionBytesMax = bytesMax
         for _ in 0..<2 { world.put("k", String(repeating: "v", count: 500)) }
         let value = Bytes(String(repeating: "v", count: 3_000))
         let puts = (0..<5).map { RequestOp.put(PutRequest(key: Bytes("k\($0)"), value: value)) }
@@ -320,7 +324,8 @@ import Testing
         let world = try WatchWorld()
         let count = 2 * WatchLimits.catchUpChangesMax + 500
         let deleted = try world.deleteKeys(count)
-        let (gone, left) = (world.stream(), world.stream())
+        let gone = world.stream()
+        let left = world.stream()
         for stream in [gone, left] {
             try world.create(stream, key: "k", end: "l", from: deleted, previous: true)
         }
@@ -351,7 +356,8 @@ import Testing
         let world = try WatchWorld()
         world.put("k", String(repeating: "v", count: 60_000))
         world.put("k", "small")
-        let (full, other) = (world.stream(), world.stream())
+        let full = world.stream()
+        let other = world.stream()
         for _ in 0..<60 { try world.create(full, from: 2) }
         Self.subscribe(world)
         _ = world.loop.runTurn()
@@ -397,7 +403,8 @@ import Testing
         rig.settle()
         var failures = 0
         let world = try WatchWorld(on: rig, report: { _ in failures += 1 })
-        let (far, near) = (world.stream(), world.stream())
+        let far = world.stream()
+        let near = world.stream()
         try world.create(far, from: 2)
         try world.create(near, from: 35)
         world.settle()

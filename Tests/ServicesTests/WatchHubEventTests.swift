@@ -97,7 +97,8 @@ import Testing
         arguments: [0, 2] as [Int64])
     func fragments(start: Int64) throws {
         let world = try WatchWorld(fragmentBytesMax: 2_000)
-        let (split, whole) = (world.stream(), world.stream())
+        let split = world.stream()
+        let whole = world.stream()
         if start == 0 {
             try world.create(split, key: "a", end: "z", fragment: true)
             try world.create(whole, key: "a", end: "z")

@@ -231,7 +231,8 @@ extension WatchWorld {
     func tooLargeRevision(isLive: Bool) throws {
         // Given two watches with previous values, and one without
         let world = try WatchWorld(fragmentBytesMax: 4_000)
-        (world.hub.limits.stepBytesMax, world.hub.limits.revisionBytesMax) = (10_000, 10_000)
+        world.hub.limits.stepBytesMax = 10_000
+        world.hub.limits.revisionBytesMax = 10_000
         let value = String(repeating: "v", count: 3_000)
         for number in 0..<5 { world.put("k\(number)", value) }
         let stream = world.stream()

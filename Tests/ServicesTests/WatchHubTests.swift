@@ -185,7 +185,8 @@ extension WatchStream {
     func slowStream() throws {
         // Given two streams on one key, one of which is full
         let world = try WatchWorld()
-        let (slow, quick) = (world.stream(), world.stream())
+        let slow = world.stream()
+        let quick = world.stream()
         try world.create(slow)
         try world.create(quick)
         world.settle()
@@ -383,7 +384,8 @@ extension WatchStream {
     func resubscription() throws {
         // Given a loop that gave up its subscription and asked again before any response came
         let world = try WatchWorld()
-        let (first, second) = (world.stream(), world.stream())
+        let first = world.stream()
+        let second = world.stream()
         try world.create(first)
         world.hub.close(first)
         #expect(world.hub.delivered == nil)

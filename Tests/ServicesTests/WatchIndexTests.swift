@@ -23,7 +23,8 @@ import Testing
     }
 
     private static func seconds(_ work: () -> Void) -> Double {
-        var (began, ended) = (timespec(), timespec())
+        var began = timespec()
+        var ended = timespec()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &began)
         work()
         clock_gettime(CLOCK_THREAD_CPUTIME_ID, &ended)

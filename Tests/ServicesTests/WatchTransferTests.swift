@@ -89,13 +89,15 @@ import Testing
     @Test("a step that leaves out the only watch of its first revision still advances another")
     func leftOut() throws {
         let world = try WatchWorld()
-        (world.hub.limits.stepBytesMax, world.hub.limits.catchUpMatchesMax) = (5_000, 2)
+        world.hub.limits.stepBytesMax = 5_000
+        world.hub.limits.catchUpMatchesMax = 2
         world.put("a", "v")
         let puts = ["b", "a", "b1", "b2", "b3"].map {
             RequestOp.put(PutRequest(key: Bytes($0), value: Bytes(Self.value)))
         }
         _ = world.rig.ask(.txn(TxnRequest(success: puts)))
-        let (early, late) = (world.stream(), world.stream())
+        let early = world.stream()
+        let late = world.stream()
         try world.create(early, key: "a", from: 2)
         try world.create(late, key: "b", end: "c", from: 3)
         for _ in 0..<200 {
@@ -119,7 +121,8 @@ import Testing
     @Test("large events wait for memory, small ones pass, and none is lost")
     func waitsForMemory() throws {
         let world = try WatchWorld(memory: ClientMemory(capacity: 10 << 20))
-        let (large, small) = (world.stream(), world.stream())
+        let large = world.stream()
+        let small = world.stream()
         try world.create(large, key: "large")
         try world.create(small, key: "small")
         world.settle()

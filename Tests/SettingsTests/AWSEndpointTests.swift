@@ -45,7 +45,9 @@ import Testing
 
     @Test("endpoints: FIPS, dual stack and acceleration")
     func variants() throws {
-        let (fips, dualStack, accelerate) = (Self.fips, Self.dualStack, Self.accelerate)
+        let fips = Self.fips
+        let dualStack = Self.dualStack
+        let accelerate = Self.accelerate
         #expect(try s3("us-east-2", fips) == "b.s3-fips.us-east-2.amazonaws.com")
         #expect(try s3("fips-us-east-2") == "b.s3-fips.us-east-2.amazonaws.com")
         #expect(
@@ -76,7 +78,8 @@ import Testing
 
     @Test("endpoints: a bucket is named in the host only where that can work")
     func addressing() throws {
-        let (plain, secure) = ("endpoint_url = http://store/x\n", "endpoint_url = https://store\n")
+        let plain = "endpoint_url = http://store/x\n"
+        let secure = "endpoint_url = https://store\n"
         #expect(try s3("eu-west-1", bucket: "a.b") == "s3.eu-west-1.amazonaws.com/a.b")
         #expect(
             try s3("eu-west-1", "s3 =\n addressing_style = path") == "s3.eu-west-1.amazonaws.com/b")

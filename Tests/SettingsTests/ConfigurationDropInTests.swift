@@ -67,9 +67,8 @@ import Testing
 
     @Test("ciphers: old suites are left out by name, and only a list without others is refused")
     func ciphers() throws {
-        let (good, old) = (
-            "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "TLS_RSA_WITH_AES_128_GCM_SHA256"
-        )
+        let good = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256"
+        let old = "TLS_RSA_WITH_AES_128_GCM_SHA256"
         let loaded = try load(Self.secure + ["--cipher-suites=\(good),\(old)"])
         #expect(loaded.configuration.cipherSuites.map(\.name) == [good])
         #expect(loaded.warnings.count == 1)

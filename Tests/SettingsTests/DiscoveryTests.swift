@@ -159,7 +159,8 @@ private final class FakeNames: NameService {
     func authority() throws {
         let names = FakeNames([Self.secure: FakeNames.list("a.x.y", "b.x.y")])
         let url = "https://10.0.0.2:2380"
-        let (cert, key) = ("--peer-cert-file=c", "--peer-key-file=k")
+        let cert = "--peer-cert-file=c"
+        let key = "--peer-key-file=k"
         let bare = try settings("n2", url, cert, key)
         #expect(fault(bare, names).contains("needs --peer-trusted-ca-file"))
         let trusting = try settings("n2", url, cert, key, "--peer-trusted-ca-file=ca")

@@ -162,7 +162,8 @@ struct FaultTests {
         let often = BuggifyPoint.allCases.filter { all.visits[$0.rawValue] > 100 }
         #expect(often.count > 2, "\(all.visits)")
         for point in often {
-            let (visits, strikes) = (all.visits[point.rawValue], all.hits[point.rawValue])
+            let visits = all.visits[point.rawValue]
+            let strikes = all.hits[point.rawValue]
             #expect(strikes > 0 && strikes < visits, "\(point): \(strikes) of \(visits)")
         }
         let calm = try world("")
@@ -357,7 +358,8 @@ struct FaultTests {
     @Test("service: each lease that was granted is asked for once more when its time is over")
     func leases() throws {
         let world = try world("members 3\nworkload lease clients=2 ttl=2")
-        var (granted, over): (Set<Int64>, Set<Int64>) = ([], [])
+        var granted: Set<Int64> = []
+        var over: Set<Int64> = []
         for operation in world.clients.history.operations {
             switch (operation.request, operation.completion?.response.body) {
             case (.leaseGrant, .leaseGrant(let id, _)?): granted.insert(id)

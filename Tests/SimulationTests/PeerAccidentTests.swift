@@ -100,7 +100,8 @@ extension Drill {
         // To the member that is cut off, the clone is the same machine at another address.
         world.end(leader, .killed)
         try restore(copy, on: original)
-        (original.isRelocated, original.isClone) = (true, true)
+        original.isRelocated = true
+        original.isClone = true
         world.network.healAll()
         world.start(original)
         try demand("a clone makes no majority", !writes(lonely, attempts: 10))
@@ -131,7 +132,8 @@ extension Drill {
     private func revertMajority(dropsLog: Bool) throws {
         let (newer, first, second) = try three()
         for node in world.nodes { world.end(node, .killed) }
-        let (firstImage, secondImage) = (try image(of: first), try image(of: second))
+        let firstImage = try image(of: first)
+        let secondImage = try image(of: second)
         for node in world.nodes { world.start(node) }
         // A lease has no revision, so only the stamps show that a snapshot lacks it.
         let write: Request? = dropsLog ? .leaseGrant(id: 0, ttl: 100_000) : nil

@@ -21,7 +21,8 @@ struct PictureTests {
         world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
         let leader = try #require(world.clients.operators.leader?.machine)
-        let (first, second) = ((leader + 1) % 3, (leader + 2) % 3)
+        let first = (leader + 1) % 3
+        let second = (leader + 2) % 3
         world.network.filters[Network.pathIndex(leader, first)] = MessageFilter.allCases
         world.network.block(from: leader, to: second, resets: false)
         world.run(until: Moment(microseconds: .seconds(11)))

@@ -128,7 +128,8 @@ struct ServiceTests {
         defer { world.release() }
         let leader = try #require(world.clients.operators.leader?.machine)
         let network: Network = world.network
-        let (first, second) = ((leader + 1) % 3, (leader + 2) % 3)
+        let first = (leader + 1) % 3
+        let second = (leader + 2) % 3
         network.block(from: first, to: second, resets: false)
         network.block(from: second, to: first, resets: false)
         world.checkFailover()

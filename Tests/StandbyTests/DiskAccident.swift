@@ -36,7 +36,8 @@ struct DiskAccident {
     }
 
     func clear() {
-        (rig.disk.operationsLeft, rig.disk.faults) = (nil, DiskFaults())
+        rig.disk.operationsLeft = nil
+        rig.disk.faults = DiskFaults()
         if case .failure(let operation) = kind {
             rig.disk.inject(.ioError, onNext: operation, count: 0)
         }
@@ -63,7 +64,8 @@ struct DiskAccident {
     private func haveEqualFiles(_ first: SimulatedDisk, _ second: SimulatedDisk) -> Bool {
         rig.disk.files { _ in true }.allSatisfy { path in
             // In a debug build, `==` is too slow for log segments.
-            let (left, right) = (first.contents(path), second.contents(path))
+            let left = first.contents(path)
+            let right = second.contents(path)
             return left.count == right.count && memcmp(left, right, left.count) == 0
         }
     }

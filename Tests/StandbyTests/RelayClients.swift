@@ -40,7 +40,11 @@ final class RelayClients {
 
     var responseCount: Int { written.count + counts.count }
 
-    func resetMeasures() { (failureCount, outageMilliseconds, lastPut) = (0, 0, simulation.now) }
+    func resetMeasures() {
+        failureCount = 0
+        outageMilliseconds = 0
+        lastPut = simulation.now
+    }
 
     private var anyMember: RouterRig {
         let site = usesSource && simulation.random(2) == 0 ? simulation.source : simulation.standby
@@ -62,7 +66,11 @@ final class RelayClients {
                 ))
         }
         if milliseconds % 200 == 50 {
-            let read = RangeRequest.with { ($0.key, $0.rangeEnd, $0.countOnly) = ("w", "x", true) }
+            let read = RangeRequest.with {
+                $0.key = "w"
+                $0.rangeEnd = "x"
+                $0.countOnly = true
+            }
             open.append((anyMember.call(.range, read.encoded()), nil, floor))
         }
         if milliseconds % 1000 == 0 {
@@ -109,9 +117,12 @@ final class RelayClients {
 
     private func moveWatch() {
         closeWatch()
-        let (rig, start) = (anyMember, (watched.last?.revision ?? 0) + 1)
+        let rig = anyMember
+        let start = (watched.last?.revision ?? 0) + 1
         let request = WatchCreateRequest.with {
-            ($0.key, $0.rangeEnd, $0.startRevision) = ("w", "x", start)
+            $0.key = "w"
+            $0.rangeEnd = "x"
+            $0.startRevision = start
         }
         watch = (rig, rig.call(.watch, WatchRequest.create(request).encoded()), 0)
     }

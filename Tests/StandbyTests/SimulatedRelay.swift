@@ -19,9 +19,9 @@ final class SimulatedRelay: RelayHost {
     private var calls: [SourceRelay.Call] = []
 
     init(of member: Int, _ simulation: StandbySimulation) {
-        (rig, self.member, self.simulation) = (
-            simulation.standby.routers[member], member, simulation
-        )
+        rig = simulation.standby.routers[member]
+        self.member = member
+        self.simulation = simulation
         logic = SourceRelay(
             simulation.options, member: rig.rig.replica.settings.identity.member,
             pages: rig.rig.pages, status: rig.rig.status, host: self)

@@ -21,9 +21,10 @@ final class SourceNetwork {
         private var watch = (arrival: Tick(milliseconds: 0), bytesMax: Int.max)
 
         init(_ simulation: StandbySimulation, from member: Int, to port: Int, isRelay: Bool) {
-            (self.simulation, self.member, self.port, self.isRelay) = (
-                simulation, member, port, isRelay
-            )
+            self.simulation = simulation
+            self.member = member
+            self.port = port
+            self.isRelay = isRelay
             rig = simulation.network.site(seenBy: member).routers[port]
         }
 
@@ -47,7 +48,8 @@ final class SourceNetwork {
             )
             delay += network.delays[method] ?? 0
             if method == (isRelay ? .put : .txn), let slow = network.slowWrite.take() {
-                (isBroken, delay) = (slow.breaksConnection, slow.milliseconds)
+                isBroken = slow.breaksConnection
+                delay = slow.milliseconds
             }
             if method == .watch, network.jitters, simulation.random(3) == 0 { watch.bytesMax = 100 }
             let packet = Packet(rig, method, request, simulation.now.advanced(milliseconds: delay))
@@ -82,7 +84,10 @@ final class SourceNetwork {
         private var takenCount = 0
 
         init(_ rig: RouterRig, _ method: Method, _ request: [UInt8], _ arrival: Tick) {
-            (self.rig, self.method, self.request, self.arrival) = (rig, method, request, arrival)
+            self.rig = rig
+            self.method = method
+            self.request = request
+            self.arrival = arrival
         }
 
         deinit {
@@ -100,9 +105,8 @@ final class SourceNetwork {
                 hasEnded = call.status != nil
                 return call.status.map(RequestOutcome.failure)
             }
-            (takenCount, hasEnded) = (
-                takenCount + 1, !method.isSourceStream || message.count > bytesMax
-            )
+            takenCount = takenCount + 1
+            hasEnded = !method.isSourceStream || message.count > bytesMax
             return message.count > bytesMax ? .failure(.oversized) : .message(message)
         }
     }

@@ -38,12 +38,15 @@ extension StandbySimulation {
     }
 
     private func followThroughFaults() throws {
-        (writes, faults.source) = (true, true)
+        writes = true
+        faults.source = true
         try run(milliseconds: 6000)
-        (writes, faults.source) = (false, false)
+        writes = false
+        faults.source = false
         try run(milliseconds: 3000)
         try run(until: "equal state") {
-            let (theirs, ours) = (try source.newest.content(), try standby.newest.content())
+            let theirs = try source.newest.content()
+            let ours = try standby.newest.content()
             return (theirs.revision, theirs.keys, theirs.leases) == (
                 ours.revision, ours.keys, ours.leases
             )
@@ -56,7 +59,10 @@ extension StandbySimulation {
     func command(_ action: StandbyRequest.Action) throws -> StandbyRecord {
         if action == .promote { try command(.check) }
         let request = StandbyRequest.with {
-            ($0.action, $0.quietMilliseconds, $0.renewalSeconds, $0.bump) = (action, 6000, 1, 1000)
+            $0.action = action
+            $0.quietMilliseconds = 6000
+            $0.renewalSeconds = 1
+            $0.bump = 1000
             $0.derivesQuietPeriod = clients == nil
             $0.limitMilliseconds = action == .startRollback ? 3_600_000 : 10_000
             if clients != nil { $0.quietMilliseconds = 3000 }
@@ -83,18 +89,19 @@ extension StandbySimulation {
 
     private func pointAtWrongSource() throws {
         let right = source
-        (isTrusted, source) = (
-            false, try SimulatedSite(clusterID: random(2) == 0 ? Self.sourceID : 0xc3)
-        )
+        isTrusted = false
+        source = try SimulatedSite(clusterID: random(2) == 0 ? Self.sourceID : 0xc3)
         try expectStop()
-        (isTrusted, source) = (true, right)
+        isTrusted = true
+        source = right
         try command(.resume)
         try awaitPhase(.following)
     }
 
     /// The restored source has the same cluster ID, and passes the standby's revision before it can be reached.
     private func restoreSource(from backup: [SimulatedDisk], compacts: Bool) throws {
-        (isTrusted, source) = (false, try SimulatedSite(clusterID: Self.sourceID, stored: backup))
+        isTrusted = false
+        source = try SimulatedSite(clusterID: Self.sourceID, stored: backup)
         // A lower term reveals the restore before the standby looks at any key.
         if compacts, random(4) < 3 {
             try source.holdElections(untilTerm: standby.record().sourceTerm)
@@ -106,9 +113,15 @@ extension StandbySimulation {
     }
 
     private func overtakeByCompaction(makesBackups: Bool) throws {
-        (isLinkUp, self.makesBackups) = (false, makesBackups)
+        isLinkUp = false
+        self.makesBackups = makesBackups
         try run(milliseconds: 500)
-        source.call(.deleteRange, DeleteRangeRequest.with { ($0.key, $0.rangeEnd) = ("k", "k5") })
+        source.call(
+            .deleteRange,
+            DeleteRangeRequest.with {
+                $0.key = "k"
+                $0.rangeEnd = "k5"
+            })
         passStandby(by: Int64(1 + random(3)))
         compactSource()
         isLinkUp = true
@@ -123,14 +136,17 @@ extension StandbySimulation {
     }
 
     private func cutOffLeader() throws {
-        (faults.standby, writes) = (false, true)
+        faults.standby = false
+        writes = true
         try run(milliseconds: 3000)
         cutOffMember = standby.world.leader
         let revision = source.newest.status.published.revision + 5
         try run(until: "other leader") { standby.newest.status.published.revision > revision }
         // Nobody reaches the source, so no member has a reason to take over.
         let term = standby.newest.status.raft.term
-        (isLinkUp, cutOffMember, writes) = (false, nil, false)
+        isLinkUp = false
+        cutOffMember = nil
+        writes = false
         try run(milliseconds: 12_000)
         isLinkUp = true
         try run(until: "reconnection") { try standby.record().unreachableTerm == 0 }
@@ -141,9 +157,11 @@ extension StandbySimulation {
     }
 
     private func disconnectDuringWrites() throws {
-        (isLinkUp, writes) = (false, true)
+        isLinkUp = false
+        writes = true
         try run(milliseconds: 5000)
-        (isLinkUp, calls) = (true, [])
+        isLinkUp = true
+        calls = []
         let revision = source.newest.status.published.revision
         try run(until: "catch-up") { standby.newest.status.published.revision >= revision }
         try require(calls.contains(.snapshot), "a watch was asked for a large backlog")
@@ -178,12 +196,19 @@ extension StandbySimulation {
     }
 
     private func replaceData() throws {
-        let (revision, timeline) = (standby.newest.status.published.revision, try timeline())
+        let revision = standby.newest.status.published.revision
+        let timeline = try timeline()
         let watch = standby.call(
             .watch,
             WatchRequest.create(
-                .with { ($0.key, $0.rangeEnd, $0.startRevision) = ([0], [0], revision + 1) }))
-        (isTrusted, history, faults.standby) = (true, [:], false)
+                .with {
+                    $0.key = [0]
+                    $0.rangeEnd = [0]
+                    $0.startRevision = revision + 1
+                }))
+        isTrusted = true
+        history = [:]
+        faults.standby = false
         try command(.replace)
         try awaitPhase(.following)
         try run(milliseconds: 200)
@@ -210,10 +235,13 @@ extension StandbySimulation {
         writes = true
         try require(
             try command(.promote).phase == .following, "promoted while the source was written")
-        (writes, faults.standby) = (false, random(2) == 0)
+        writes = false
+        faults.standby = random(2) == 0
         try run(milliseconds: 1000 * UInt64(Self.lockSeconds))
         try require(try command(.promote).phase == .following, "promoted while a lease was renewed")
-        (renews, heartbeatMilliseconds, faults.standby) = (false, 2500, false)
+        renews = false
+        heartbeatMilliseconds = 2500
+        faults.standby = false
         try run(milliseconds: 6000)
         for _ in 0..<2 {
             try run(until: "heartbeat") { now.milliseconds % 2500 < 200 }
@@ -221,7 +249,8 @@ extension StandbySimulation {
                 try command(.promote).phase == .following, "promoted between two writes of a client"
             )
         }
-        (heartbeatMilliseconds, faults.standby) = (nil, random(2) == 0)
+        heartbeatMilliseconds = nil
+        faults.standby = random(2) == 0
     }
 
     private func promote() throws {
@@ -235,7 +264,8 @@ extension StandbySimulation {
 
     private func forcePromotion() throws {
         isLinkUp = false
-        let (revision, timeline) = (standby.newest.status.published.revision, try timeline())
+        let revision = standby.newest.status.published.revision
+        let timeline = try timeline()
         try command(.force)
         try require(
             try self.timeline()?.parent == timeline?.id, "a forced promotion kept its timeline")

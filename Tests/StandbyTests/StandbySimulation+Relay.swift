@@ -12,11 +12,16 @@ extension StandbySimulation {
     static let relayAccidentCount: UInt64 = 4
 
     func runRelay(accident: UInt64) throws {
-        (writes, isTrusted, history, faults.standby) = (false, false, [:], false)
+        writes = false
+        isTrusted = false
+        history = [:]
+        faults.standby = false
         try run(until: "forwarding") { try command(.startRelay).relays }
         let clients = RelayClients(self)
-        (self.clients, renews) = (clients, false)
-        (faults, network.slowWrite) = ((true, true), (0, true))
+        self.clients = clients
+        renews = false
+        faults = (true, true)
+        network.slowWrite = (0, true)
         try run(milliseconds: 6000)
         faults = (false, false)
         try run(milliseconds: 3000)
@@ -43,15 +48,20 @@ extension StandbySimulation {
 
     /// One lasting fault after another, none of which may stop the writes for long.
     func runOutages() throws {
-        (writes, isTrusted, history, faults.standby, network.jitters) = (
-            false, false, [:], false, false
-        )
+        writes = false
+        isTrusted = false
+        history = [:]
+        faults.standby = false
+        network.jitters = false
         let copy = try SimulatedSite(clusterID: Self.sourceID, stored: try source.backUp())
         try run(until: "relay") { try command(.startRelay).relays }
         // The copy has the source's ID, term and revision.
         network.stray = (((standby.world.leader ?? 0) + 1) % 3, copy)
-        let (clients, revision) = (RelayClients(self), copy.newest.status.published.revision)
-        (self.clients, clients.usesSource, clients.isIdle) = (clients, false, true)
+        let clients = RelayClients(self)
+        let revision = copy.newest.status.published.revision
+        self.clients = clients
+        clients.usesSource = false
+        clients.isIdle = true
         try run(milliseconds: 1000)
         clients.isIdle = false
         try run(milliseconds: 1500)

@@ -17,17 +17,25 @@ extension StandbySimulation {
         let clients = try promoteBesideSource()
         isLinkUp = false
         try command(.startRollback)
-        standby.call(.leaseGrant, LeaseGrantRequest.with { ($0.id, $0.ttl) = (99, 3000) })
-        (writesToStandby, clients.isIdle) = (true, false)
+        standby.call(
+            .leaseGrant,
+            LeaseGrantRequest.with {
+                $0.id = 99
+                $0.ttl = 3000
+            })
+        writesToStandby = true
+        clients.isIdle = false
         try run(milliseconds: 3000)
         standby.call(.compact, CompactionRequest.with { $0.revision = clients.watchedRevision })
         try run(milliseconds: 1000)
-        (isLinkUp, renews) = (true, false)
+        isLinkUp = true
+        renews = false
         clients.resetMeasures()
         switch accident {
         case .none: network.delays[.txn] = 50
         case .kills:
-            (faults, faultsUnderHold) = ((true, true), 1)
+            faults = (true, true)
+            faultsUnderHold = 1
             try run(milliseconds: 4000)
             faults = (false, false)
         case .lateRevision: network.slowWrite = (3000, true)
@@ -54,9 +62,11 @@ extension StandbySimulation {
     }
 
     private func promoteBesideSource() throws -> RelayClients {
-        (writes, isTrusted, history, faults.standby, network.jitters) = (
-            false, false, [:], false, false
-        )
+        writes = false
+        isTrusted = false
+        history = [:]
+        faults.standby = false
+        network.jitters = false
         try run(until: "copy") { try standby.record().phase == .following }
         source.call(.standby, StandbyRequest.with { $0.action = .demote })
         try run(until: "promotion") { try command(.promote).phase == .promoted }
@@ -65,12 +75,15 @@ extension StandbySimulation {
         standby.call(.standby, StandbyRequest.with { $0.action = .demote })
         standby.call(.standby, StandbyRequest.with { $0.action = .cancelDemotion })
         let clients = RelayClients(self)
-        (self.clients, clients.usesSource, clients.isIdle) = (clients, false, true)
+        self.clients = clients
+        clients.usesSource = false
+        clients.isIdle = true
         return clients
     }
 
     private func checkRolledBack(_ clients: RelayClients, allowsFailures: Bool) throws {
-        (writesToStandby, clients.usesSource) = (false, true)
+        writesToStandby = false
+        clients.usesSource = true
         try run(milliseconds: 3000)
         clients.isIdle = true
         try run(until: "equal keys") {

@@ -15,8 +15,10 @@ import Storage
 
 /// Hosts the real `SourceFollower`, whose blocking calls advance both clusters.
 final class StandbySimulation: StandbyHost {
-    static let (sourceID, standbyID): (UInt64, UInt64) = (0xc1, 0xc2)
-    static let (lockLease, lockSeconds): (Int64, Int64) = (7, 16)
+    static let sourceID: UInt64 = 0xc1
+    static let standbyID: UInt64 = 0xc2
+    static let lockLease: Int64 = 7
+    static let lockSeconds: Int64 = 16
 
     var source: SimulatedSite
     let standby: SimulatedSite
@@ -81,13 +83,25 @@ final class StandbySimulation: StandbyHost {
         now = standby.routers[0].loop.now
         source.call(
             .leaseGrant,
-            LeaseGrantRequest.with { ($0.id, $0.ttl) = (Self.lockLease, Self.lockSeconds) })
-        source.call(.put, PutRequest.with { ($0.key, $0.lease) = ("lock", Self.lockLease) })
+            LeaseGrantRequest.with {
+                $0.id = Self.lockLease
+                $0.ttl = Self.lockSeconds
+            })
+        source.call(
+            .put,
+            PutRequest.with {
+                $0.key = "lock"
+                $0.lease = Self.lockLease
+            })
         for _ in 0..<100 { tick() }
     }
 
     /// Releases the parts that retain their host, so that the run's memory is freed.
-    func end() { (follower, scouts, clients) = (nil, [:], nil) }
+    func end() {
+        follower = nil
+        scouts = [:]
+        clients = nil
+    }
 
     func random(_ count: Int) -> Int { Int(generator.next() % UInt64(count)) }
 
@@ -218,14 +232,24 @@ final class StandbySimulation: StandbyHost {
         guard writes, case .powerLoss = kind else { return }
         // Most other writes fit into one sector, and so cannot be torn.
         let value = (0..<40).map { _ in "\(diskGenerator.next())" }.joined()
-        source.call(.put, PutRequest.with { ($0.key, $0.value) = ("k0", Bytes(value)) })
+        source.call(
+            .put,
+            PutRequest.with {
+                $0.key = "k0"
+                $0.value = Bytes(value)
+            })
     }
 
     private func write(to site: SimulatedSite) {
-        let (number, value) = (random(12), Bytes("\(now.milliseconds)"))
+        let number = random(12)
+        let value = Bytes("\(now.milliseconds)")
         let lease = Int64(100 + random(3))
         func put(_ number: Int, lease: Int64 = 0) -> PutRequest {
-            .with { ($0.key, $0.value, $0.lease) = (Bytes("k\(number)"), value, lease) }
+            .with {
+                $0.key = Bytes("k\(number)")
+                $0.value = value
+                $0.lease = lease
+            }
         }
         switch now.milliseconds % 250 == 0 ? 0 : random(7) {
         case 1:
@@ -234,9 +258,17 @@ final class StandbySimulation: StandbyHost {
         case 2:
             site.call(
                 .deleteRange,
-                DeleteRangeRequest.with { ($0.key, $0.rangeEnd) = (put(number).key, "k7") })
+                DeleteRangeRequest.with {
+                    $0.key = put(number).key
+                    $0.rangeEnd = "k7"
+                })
         case 3:
-            site.call(.leaseGrant, LeaseGrantRequest.with { ($0.id, $0.ttl) = (lease, 3000) })
+            site.call(
+                .leaseGrant,
+                LeaseGrantRequest.with {
+                    $0.id = lease
+                    $0.ttl = 3000
+                })
             site.call(.put, put(number, lease: lease))
         case 4: site.call(.leaseRevoke, LeaseRevokeRequest.with { $0.id = lease })
         case 5...6 where site === standby:
@@ -264,7 +296,8 @@ final class StandbySimulation: StandbyHost {
         guard status.published.applied > checkedIndex else { return }
         try require(
             status.published.revision >= standbyRevision, "the standby's revision went back")
-        (checkedIndex, standbyRevision) = (status.published.applied, status.published.revision)
+        checkedIndex = status.published.applied
+        standbyRevision = status.published.revision
         guard status.published.access == .readOnly,
             let expected = history[status.published.revision]
         else { return }

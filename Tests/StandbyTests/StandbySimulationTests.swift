@@ -46,7 +46,8 @@ import Testing
     func seeded() throws {
         let seeds = modelSeeds(default: 1...8)
         let runs = try seeds.map(Self.run)
-        let (reads, kills) = (runs.map(\.reads).reduce(0, +), runs.map(\.kills).reduce(0, +))
+        let reads = runs.map(\.reads).reduce(0, +)
+        let kills = runs.map(\.kills).reduce(0, +)
         Console.warn(
             "standby simulation: \(seeds.count) seeds, \(reads) linearizable reads, \(kills) kills")
         #expect(reads >= seeds.count && kills >= seeds.count)
@@ -69,9 +70,8 @@ import Testing
     func relay() throws {
         let seeds = modelSeeds(default: 4...7)
         let runs = try seeds.map(Self.runRelay)
-        let (responses, kills) = (
-            runs.map(\.responses).reduce(0, +), runs.map(\.kills).reduce(0, +)
-        )
+        let responses = runs.map(\.responses).reduce(0, +)
+        let kills = runs.map(\.kills).reduce(0, +)
         let diskFaults = runs.flatMap(\.diskEffects).count
         Console.warn(
             "forwarding simulation: \(seeds.count) seeds, \(responses) responses, \(kills) kills, "

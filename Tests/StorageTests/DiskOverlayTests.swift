@@ -37,7 +37,9 @@ import Testing
     @Test("overlay: names come and go in memory only, and a running server is noticed")
     func names() throws {
         let folder = try TemporaryDirectory()
-        let (real, overlay, path) = (PosixDisk(skipsSync: true), OverlayDisk(), folder.path)
+        let real = PosixDisk(skipsSync: true)
+        let overlay = OverlayDisk()
+        let path = folder.path
         try real.open("\(path)/a", create: true).write([1], at: 0)
         try overlay.createDirectory("\(path)/d")
         try overlay.rename("\(path)/a", to: "\(path)/d/b")

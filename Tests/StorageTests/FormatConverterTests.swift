@@ -58,9 +58,8 @@ import Testing
         "the row that 0.5.0 and earlier check is above 2 in format 2, and follows auth in format 1")
     func tableFormat() throws {
         let store = try MVCCStore.encoding()
-        let (meta, auth) = (
-            MetaTable(connection: store.connection), AuthTable(connection: store.connection)
-        )
+        let meta = MetaTable(connection: store.connection)
+        let auth = AuthTable(connection: store.connection)
         for isEnabled in [false, true] {
             try auth.setEnabled(isEnabled)
             #expect(try meta.value(.formatVersion) == 3)
@@ -129,7 +128,9 @@ import Testing
         var model = ModelHistory()
         var compacted: Int64 = 0
         for step in 0..<400 {
-            let (kind, a, b) = (draws[4 * step] % 32, draws[4 * step + 1], draws[4 * step + 2])
+            let kind = draws[4 * step] % 32
+            let a = draws[4 * step + 1]
+            let b = draws[4 * step + 2]
             let key = [UInt8(a % 3)]
             switch kind {
             case 0..<13:

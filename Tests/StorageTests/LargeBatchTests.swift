@@ -15,7 +15,8 @@ import Testing
         var writer: Connection { leader.writer }
 
         init() throws {
-            (leader, follower) = (try PageRig(), try PageRig())
+            leader = try PageRig()
+            follower = try PageRig()
             try batch("CREATE TABLE t(n INTEGER PRIMARY KEY, v BLOB)")
         }
 

@@ -75,11 +75,13 @@ import Testing
 
     /// Every read at every revision that may be read gives what the model says.
     private static func expectSame(_ world: inout World, _ what: Comment) throws {
-        let (store, model) = (world.store, world.model)
+        let store = world.store
+        let model = world.model
         #expect(try store.reader.currentRevision() == model.revision, what)
         #expect(store.writer.revision == model.revision, what)
         for revision in [nil] + (max(world.compacted, 1)...model.revision).map({ Optional($0) }) {
-            let (start, end) = (world.key(), world.end())
+            let start = world.key()
+            let end = world.end()
             let wanted = model.range(from: start, to: end, at: revision)
             let full = try store.range(from: start, to: end, at: revision, values: .full)
             #expect(full.map(\.key) == wanted.map(\.key), what)

@@ -12,7 +12,8 @@ import Testing
         for run in [1, 3, 8, 21, 300, 4096] {
             for gap in 1...17 {
                 let changed = old.indices.filter { $0 % (run + gap) < run }
-                var (new, expected) = (old, [Range<Int>]())
+                var new = old
+                var expected = [Range<Int>]()
                 for offset in changed {
                     new[offset] ^= 1 << (offset % 8)
                     let joins = expected.last.map { offset - $0.upperBound < 8 } ?? false

@@ -158,7 +158,8 @@ import Testing
 
     private static func state(index: UInt64, pageCount: UInt32) -> StoreState {
         var state = StoreState.empty
-        (state.index, state.pageCount) = (index, pageCount)
+        state.index = index
+        state.pageCount = pageCount
         return state
     }
 }

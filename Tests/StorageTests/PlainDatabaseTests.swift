@@ -112,10 +112,10 @@ import Testing
         #expect(parsed >= rows / 2)
         #expect(try LogLeaves(store.connection) == nil)
         for reader in [KeyReader(connection: pages.connection), store.reader] {
-            let (changes, sizes) = (
-                try HistoryScan(reader: reader), try HistoryScan(reader: reader)
-            )
-            var (found, counts) = ([ModelChange](), [Int]())
+            let changes = try HistoryScan(reader: reader)
+            let sizes = try HistoryScan(reader: reader)
+            var found = [ModelChange]()
+            var counts = [Int]()
             while try changes.nextChange({
                 found.append(ModelChange(key: Array($0), value: Array($2), record: $1))
             }) {}

@@ -333,7 +333,8 @@ import Testing
     @Test("a snapshot for which there is no space is refused at once, or at its end, and dropped")
     func noSpace() throws {
         let (state, pieces) = try pieces()
-        let (staging, disk) = (try member.staging(), member.disk)
+        let staging = try member.staging()
+        let disk = member.disk
         let needed = UInt64(state.pageCount) * (16 + 4120)
         disk.setCapacity(disk.usedBytes + needed - 1)
         let refusal = StorageError.disk(.full(path: "data/incoming"))

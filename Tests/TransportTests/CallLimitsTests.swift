@@ -25,7 +25,8 @@ struct CallLimitsTests {
         var loopLimits = LoopLimits()
         loopLimits.callsMax = 70
         let hog = try Harness(loopLimits: loopLimits)
-        let (second, third) = try (Harness(beside: hog), Harness(beside: hog))
+        let second = try Harness(beside: hog)
+        let third = try Harness(beside: hog)
 
         #expect(try begin(70, hog).allSatisfy { $0.closeCode == nil })
         #expect(try begin(1, hog).map(\.closeCode) == [7])

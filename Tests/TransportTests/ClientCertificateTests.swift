@@ -42,7 +42,8 @@ struct ClientCertificateTests {
     func intermediate() throws {
         let root = try TestCertificates()
         let between = try TestCertificates("intermediate authority", issuer: root)
-        let (alice, bob) = try (between.make("alice"), root.make("bob"))
+        let alice = try between.make("alice")
+        let bob = try root.make("bob")
         let configuration = try server(between)
         #expect(try refusal(of: alice, by: configuration) == nil)
         #expect(try refusal(of: bob, by: configuration)?.contains("verify failed") == true)
@@ -153,9 +154,12 @@ struct ClientCertificateTests {
 
     @Test("authority: of two with one name each lets in its own clients; they share their lists")
     func namesakes() throws {
-        let (old, new, strange) = try (TestCertificates(), TestCertificates(), TestCertificates())
+        let old = try TestCertificates()
+        let new = try TestCertificates()
+        let strange = try TestCertificates()
         // All have the same number.
-        let (alice, bob) = try (old.make("alice"), new.make("bob"))
+        let alice = try old.make("alice")
+        let bob = try new.make("bob")
         let mallory = try strange.make("mallory")
         let file = try old.bundle(with: [new])
         let configuration = try server(old, trusts: file)
@@ -205,7 +209,8 @@ struct ClientCertificateTests {
     func doubtfulList() throws {
         let certificates = try TestCertificates(
             extensions: [(NID_key_usage, "critical,keyCertSign")])
-        let (alice, bob) = try (certificates.make("alice"), certificates.make("bob"))
+        let alice = try certificates.make("alice")
+        let bob = try certificates.make("bob")
         let list = try certificates.revoke([bob.certificateFile], beginsSeconds: 3_600)
         let configuration = try server(certificates, revoked: list)
         #expect(try refusal(of: alice, by: configuration) == nil)

@@ -27,7 +27,8 @@ struct ConnectionReserveTests {
         let fleet = try (0..<ConnectionReserve.slotsMax).map { _ in try channel(from: host) }
         let admitted = fleet.map { reserve.admit($0, at: 0).isAdmitted }
         #expect(!admitted.contains(false))
-        let (probe, tenure) = (try channel(from: "10.0.0.2"), ConnectionReserve.tenureNanoseconds)
+        let probe = try channel(from: "10.0.0.2")
+        let tenure = ConnectionReserve.tenureNanoseconds
 
         let early = reserve.admit(probe, at: tenure - 1)
         let due = reserve.admit(probe, at: tenure)

@@ -87,7 +87,9 @@ struct HTTPClientTests {
 
     private func origin(isSecure: Bool) -> HTTPDestination {
         var tls = Transport.ClientTLS()
-        (tls.trustedCAFile, tls.certificateFile, tls.skipsVerification) = ("ca", "own", true)
+        tls.trustedCAFile = "ca"
+        tls.certificateFile = "own"
+        tls.skipsVerification = true
         return HTTPDestination(
             target: ClientTarget(host: "a.test", port: 8, tls: isSecure ? tls : nil),
             path: "/b/c?q", headers: [("Authorization", "secret"), ("Content-Type", "form")])

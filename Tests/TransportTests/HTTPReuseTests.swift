@@ -53,11 +53,13 @@ struct HTTPReuseTests {
 
     @Test("CAs are parsed again only after a change, a failed verification or a long time")
     func contexts() throws {
-        let (own, other) = (try TestCertificates(), try TestCertificates("other"))
+        let own = try TestCertificates()
+        let other = try TestCertificates("other")
         defer { withExtendedLifetime((own, other)) {} }
         var settings = Transport.ClientTLS()
         settings.trustedCAFile = own.authorityFile
-        let (cache, now) = (ClientContextCache(settings, speaking: "http/1.1"), NIODeadline.now())
+        let cache = ClientContextCache(settings, speaking: "http/1.1")
+        let now = NIODeadline.now()
         var seen = [try cache.current(at: now)]
         func isReloaded(after delay: TimeAmount = .zero) throws -> Bool {
             let context = try cache.current(at: now + delay)

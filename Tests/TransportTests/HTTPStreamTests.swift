@@ -47,7 +47,8 @@ final class StreamHarness {
     init(loopLimits: LoopLimits = LoopLimits(), beside other: StreamHarness? = nil) throws {
         let loop = other?.loop ?? EmbeddedEventLoop()
         let http = other?.http ?? StreamingHTTP()
-        (self.loop, self.http) = (loop, http)
+        self.loop = loop
+        self.http = http
         channel = EmbeddedChannel(loop: loop)
         context =
             other?.context

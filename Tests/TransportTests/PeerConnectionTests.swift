@@ -367,7 +367,10 @@ struct PeerConnectionTests {
         }
         #expect(eventually { one.handler.closed.count == 1 })
         // The recorder keeps what it was told of.
-        one.handler.state.withLock { ($0.connected, $0.closed) = ([], []) }
+        one.handler.state.withLock {
+            $0.connected = []
+            $0.closed = []
+        }
         #expect(eventually { dialed == nil })
         try one.stop()
         try two.stop()

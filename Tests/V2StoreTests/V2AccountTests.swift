@@ -62,7 +62,8 @@ import Testing
             _ path: String, _ edit: (inout V2Command) -> Void = { _ in }
         ) throws -> V2Error.Code? {
             var command = V2Command(.put, V2Path(.keys, path.utf8))
-            (command.previousExists, command.hasDiscoveryToken) = (false, true)
+            command.previousExists = false
+            command.hasDiscoveryToken = true
             edit(&command)
             return try V2Response(decoding: rig.run(.v2(command))).error?.code
         }

@@ -244,7 +244,8 @@ private struct TreeRig {
     func plainResponse() throws {
         let tree = try TreeRig()
         let part = Array("é<\u{2028}\"🎈\n".utf8) + [0xe2, 0x80, 0xff]
-        let (deepest, tooDeep) = ("/1/2/3/4/5/6/7/8", "/2/2/3/4/5/6/7/8/9")
+        let deepest = "/1/2/3/4/5/6/7/8"
+        let tooDeep = "/2/2/3/4/5/6/7/8/9"
         let plain = ["/a", "/b/c", deepest]
         for path in plain + [tooDeep, "/ends"] {
             _ = try tree.run(.put, path) {

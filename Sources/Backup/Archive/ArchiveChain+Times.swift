@@ -55,11 +55,13 @@ extension ArchiveChain {
     private static func widenedPastBackwardJumps(
         _ labels: ClosedRange<Int64>, _ jumps: [ClockJump]
     ) -> ClosedRange<Int64> {
-        var (low, high) = (labels.lowerBound, labels.upperBound)
+        var low = labels.lowerBound
+        var high = labels.upperBound
         while let jump = jumps.first(where: {
             $0.to < $0.from && low <= $0.from && high > $0.to && (low > $0.to || high <= $0.from)
         }) {
-            (low, high) = (min(low, jump.to), max(high, jump.from + 1))
+            low = min(low, jump.to)
+            high = max(high, jump.from + 1)
         }
         return low...high
     }

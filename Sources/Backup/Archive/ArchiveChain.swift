@@ -71,8 +71,12 @@ package struct ArchiveChain {
 
     /// The newest state that replay from `base` reaches; nil if the log ends before the base becomes consistent.
     func reachableEnd(of base: BaseName) -> ArchivePosition? {
-        var (index, end) = (base.start, base.end)
-        while let next = segment(after: index) { (index, end) = (next.end.index, next.end) }
+        var index = base.start
+        var end = base.end
+        while let next = segment(after: index) {
+            index = next.end.index
+            end = next.end
+        }
         return index >= base.end.index ? end : nil
     }
 
@@ -80,10 +84,12 @@ package struct ArchiveChain {
     func segments(from base: BaseName, while continues: (ArchivePosition) -> Bool) -> [SegmentName]
     {
         var needed: [SegmentName] = []
-        var (index, end) = (base.start, base.end)
+        var index = base.start
+        var end = base.end
         while index < base.end.index || continues(end), let next = segment(after: index) {
             needed.append(next)
-            (index, end) = (next.end.index, next.end)
+            index = next.end.index
+            end = next.end
         }
         return needed
     }

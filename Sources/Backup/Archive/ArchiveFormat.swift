@@ -31,7 +31,8 @@ enum ArchiveFile {
     static func read<Message: WireDecodable>(
         _ path: String, from store: any ArchiveStore
     ) throws(ArchiveError) -> Message {
-        let (bytes, file) = (try store.read(path), store.location + path)
+        let bytes = try store.read(path)
+        let file = store.location + path
         guard bytes.count >= overheadBytes, bytes.starts(with: magic) else {
             throw .corrupt(file: file, reason: "it is truncated, or not a file of an archive")
         }

@@ -32,7 +32,10 @@ package struct ArchiveMonitor: Sendable {
     /// True if the cluster has recorded a backup location but this member has no backup flags.
     package private(set) var lacksFlags = false
 
-    package init(member: MemberID, now: Tick) { (self.member, completeAt) = (member, now) }
+    package init(member: MemberID, now: Tick) {
+        self.member = member
+        completeAt = now
+    }
 
     package mutating func receive(_ progress: ArchiveProgress, from sender: MemberID, now: Tick) {
         reports.removeAll { $0.member == sender || now.since($0.received) > Self.freshMilliseconds }
@@ -49,9 +52,13 @@ package struct ArchiveMonitor: Sendable {
     /// - Parameter moment: when the archive last had all changes; nil if it has lagged since this member began writing.
     package mutating func noteWriting(_ progress: ArchiveProgress, completeAt moment: Tick?) {
         let revision = progress.hash == 0 ? known.revision : progress.revision
-        (isWriter, isExpected, leaderSendsNoReports, known) = (true, true, false, progress)
+        isWriter = true
+        isExpected = true
+        leaderSendsNoReports = false
+        known = progress
         lacksFlags = false
-        (known.writer, known.revision) = (member.rawValue, revision)
+        known.writer = member.rawValue
+        known.revision = revision
         if let moment { completeAt = max(completeAt, moment) }
     }
 
@@ -64,7 +71,8 @@ package struct ArchiveMonitor: Sendable {
         record: ArchiveRecord?, leader: MemberID?, state: (hash: UInt64, revision: Int64), now: Tick
     ) {
         lacksFlags = record?.location.isEmpty == false
-        (isWriter, isExpected) = (false, lacksFlags || record?.hasMemberChains != false)
+        isWriter = false
+        isExpected = lacksFlags || record?.hasMemberChains != false
         leaderSendsNoReports = leader != nil && !hasReports(from: leader, now: now)
         if !isExpected || leaderSendsNoReports || known.hash == state.hash { completeAt = now }
         if record?.hasMemberChains != true {
@@ -107,7 +115,8 @@ package struct ArchiveMonitor: Sendable {
         progress.lagMilliseconds = max(
             progress.lagMilliseconds, now.since(unreported.first?.since ?? now))
         guard best == nil else { return progress }
-        (progress.writer, progress.hasConflict) = (0, false)
+        progress.writer = 0
+        progress.hasConflict = false
         if !isExpected { return .empty }
         if leaderSendsNoReports { progress.lagMilliseconds = 0 }
         #if SIMULATION

@@ -42,7 +42,9 @@ package struct ChainName: Equatable, Sendable {
     static let folders = [BaseName.folder, PartName.folder, SegmentName.folder, ClockJump.folder]
 
     init(timeline: UInt64, created: Int64, nonce: UInt32) {
-        (self.timeline, self.created, self.nonce) = (timeline, max(0, created), nonce)
+        self.timeline = timeline
+        self.created = max(0, created)
+        self.nonce = nonce
     }
 
     init?(_ text: String) {

@@ -46,12 +46,16 @@ package final class ArchiveReplay {
         into file: any DiskFile,
         cachedPages: Int
     ) throws(ArchiveError) {
-        (self.store, self.chain, self.base) = (store, chain, base)
+        self.store = store
+        self.chain = chain
+        self.base = base
         pages = try archiving { () throws(StorageError) in
             try PageReplay(file: file, cachedPages: cachedPages)
         }
-        (lastReadIndex, applied) = (base.start, base.start)
-        (expectedHash, revision) = (base.end.hash, base.end.revision)
+        lastReadIndex = base.start
+        applied = base.start
+        expectedHash = base.end.hash
+        revision = base.end.revision
     }
 
     /// Copies the base, whose pages were read at different times, and applies the entries that make them consistent.
@@ -75,7 +79,8 @@ package final class ArchiveReplay {
                 file: store.location + chain.name.path + BaseName.folder + base.text,
                 reason: "its pages do not have the hash that the cluster had")
         }
-        (expectedHash, revision) = (base.end.hash, base.end.revision)
+        expectedHash = base.end.hash
+        revision = base.end.revision
         verifiedRevision = revision
     }
 
@@ -173,7 +178,8 @@ package final class ArchiveReplay {
             guard isWellFormed else { throw corruption("entry \(entry.index) is malformed") }
             applied = entry.index
         }
-        (expectedHash, revision) = (summary.databaseHash, summary.header.revision)
+        expectedHash = summary.databaseHash
+        revision = summary.header.revision
         batch.removeAll(keepingCapacity: true)
         batchSummary = nil
     }

@@ -34,7 +34,8 @@ struct ArchiveRetention {
         let end = (
             age: try current.intactManifest(of: anchor, in: store)?.age, second: anchor.since
         )
-        var (paths, removed): ([String], [ChainName]) = ([], [])
+        var paths: [String] = []
+        var removed: [ChainName] = []
         for chain in [current] + chains.filter(current.supersedes).newestFirst
         where !removed.contains(chain.name) {
             guard let first = chain.bases.first else { continue }

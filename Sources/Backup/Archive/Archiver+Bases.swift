@@ -73,7 +73,8 @@ extension Archiver {
     /// Starts a base if one is requested or due: a new base shortens restores and lets retention remove older files.
     private func startBaseIfDue(at context: StepContext) throws(ArchiveError) {
         guard let open = chain, open.upload == nil else { return }
-        let (requests, state) = (try record().baseRequests, pages.committedState)
+        let requests = try record().baseRequests
+        let state = pages.committedState
         if let base = open.base {
             let bytesMax = max(
                 settings.logBytesPerBaseMin, 2 * Int(state.pageCount) * PageLimits.pageBytes)
@@ -153,11 +154,12 @@ extension Archiver {
         }
         try writeJumps()
         var upload = upload
-        let (label, age) = (try label(of: upload.end.header.revision), age(at: context))
-        (upload.manifest.parent, upload.manifest.parentRevision) = (
-            timeline.parent, timeline.parentRevision
-        )
-        (upload.manifest.age, upload.manifest.rpoMilliseconds) = (age, settings.rpoMilliseconds)
+        let label = try label(of: upload.end.header.revision)
+        let age = age(at: context)
+        upload.manifest.parent = timeline.parent
+        upload.manifest.parentRevision = timeline.parentRevision
+        upload.manifest.age = age
+        upload.manifest.rpoMilliseconds = settings.rpoMilliseconds
         upload.manifest.isClockInDoubt = !label.isExact && trustedSecond == nil
         let name = try upload.finish(
             logEnd: tail.end.index, second: label.second, since: firstRestorableSecond(at: context),

@@ -115,13 +115,18 @@ extension Archiver {
             let manifest = try found.intactManifest(of: newest, in: store),
             try found.name.hasParts(of: newest, manifest, in: store)
         {
-            (opened.base, opened.baseRequests) = (newest, manifest.baseRequests)
+            opened.base = newest
+            opened.baseRequests = manifest.baseRequests
         }
         let next = try label(of: tail.end.revision + 1)
         behindSince = next.isExact ? next.second : nil
         opened.mayNeedBase = try record().baseRequests > opened.baseRequests
-        (chain, chainAheadSince, isRetentionDue, unstartedChain) = (opened, nil, true, nil)
-        (ownEnd, mayBeReverted) = ((found.name, tail.end), false)
+        chain = opened
+        chainAheadSince = nil
+        isRetentionDue = true
+        unstartedChain = nil
+        ownEnd = (found.name, tail.end)
+        mayBeReverted = false
         if missingChain == found.name.text { missingChain = nil }
         report(.resumed(found.name, revision: tail.end.revision))
         if let newest, opened.base == nil {

@@ -20,12 +20,14 @@ extension Archiver {
             // Repeat the foreign marks of this chain's oldest base, because retention eventually removes that base.
             let mark = own?.origin?.predecessors.first { $0.chain == end.chain && $0.isForeign }
             if let mark {
-                (end.isForeign, end.ownRevision) = (true, mark.ownRevision)
+                end.isForeign = true
+                end.ownRevision = mark.ownRevision
             } else if chain.contested.contains(other.name) {
                 end.index = 0
             } else if chain.followsRollback {
                 let revision = try ownRevision(of: other, former: former)
-                (end.isForeign, end.ownRevision) = (revision != nil, revision ?? 0)
+                end.isForeign = revision != nil
+                end.ownRevision = revision ?? 0
             } else if other.name.timeline == chain.name.timeline {
                 guard other.writer == settings.member || other.origin?.isOrdered == false else {
                     continue

@@ -29,7 +29,8 @@ package struct ArchiverSettings: Sendable {
     var logBytesPerBaseMin = 256 << 20
 
     package init(rpoMilliseconds: UInt64, retentionSeconds: Int64, bytesPerSecond: Int64? = nil) {
-        (self.rpoMilliseconds, self.retentionSeconds) = (rpoMilliseconds, retentionSeconds)
+        self.rpoMilliseconds = rpoMilliseconds
+        self.retentionSeconds = retentionSeconds
         self.bytesPerSecond = bytesPerSecond
     }
 
@@ -65,7 +66,8 @@ package final class Archiver {
         let hasLeader: Bool
 
         package init(now: Tick, clocks: ClockReading, status: SharedStatus) {
-            (self.now, self.clocks) = (now, clocks)
+            self.now = now
+            self.clocks = clocks
             isSoleVoter = status.raft.leadsAsSoleVoter
             hasLeader = status.raft.leader != nil && !status.appends.isStalled
         }
@@ -147,7 +149,10 @@ package final class Archiver {
         _ settings: ArchiverSettings, store: any ArchiveStore, pages: PageStore, log: LogStore,
         seed: UInt64, report: @escaping (ArchiveEvent) -> Void
     ) {
-        (self.settings, self.store, self.pages, self.log) = (settings, store, pages, log)
+        self.settings = settings
+        self.store = store
+        self.pages = pages
+        self.log = log
         self.report = report
         reader = LoopStore(pages: pages) { _ in }
         generator = SeededGenerator(seed: seed)
@@ -167,10 +172,13 @@ package final class Archiver {
             progress.rpoMilliseconds = settings.rpoMilliseconds
             guard let chain else { return }
             progress.lagMilliseconds = 1000 * UInt64(clamping: second - (behindSince ?? second))
-            (progress.chain, progress.hasConflict) = (chain.name.text, chain.hasConflict)
+            progress.chain = chain.name.text
+            progress.hasConflict = chain.hasConflict
             guard chain.base != nil else { return }
-            (progress.revision, progress.hash) = (chain.tail.end.revision, chain.tail.end.hash)
-            (progress.index, progress.baseRequests) = (chain.tail.end.index, chain.baseRequests)
+            progress.revision = chain.tail.end.revision
+            progress.hash = chain.tail.end.hash
+            progress.index = chain.tail.end.index
+            progress.baseRequests = chain.baseRequests
         }
     }
 
@@ -192,7 +200,10 @@ package final class Archiver {
 
     /// Forgets the open chain, so that a later step resumes a chain or starts a new one.
     package func suspend() {
-        (chain, chainAheadSince, completeAt, pathsToRemove) = (nil, nil, nil, [])
+        chain = nil
+        chainAheadSince = nil
+        completeAt = nil
+        pathsToRemove = []
     }
 
     /// Does a bounded amount of work and returns true if more is ready; may be called again after an error.
@@ -245,7 +256,8 @@ package final class Archiver {
         let next = LogIndex(max(1, try reading(StandbyRecord.init(storedOn:)).timelineIndex))
         if try !archiveLog(through: next.previous, at: context, isUrgent: true) {
             suspend()
-            (ownEnd, unstartedChain) = (nil, nil)
+            ownEnd = nil
+            unstartedChain = nil
         }
         return true
     }
@@ -291,7 +303,8 @@ package final class Archiver {
             try startChain(at: context, followsRollback: false)
             report(.gap(after: chain.tail.end.revision, reason: Self.releasedReason))
         } else if chain.tail.cursor >= committed, chain.base != nil, context.hasLeader {
-            (completeAt, behindSince) = (context.now, nil)
+            completeAt = context.now
+            behindSince = nil
         }
         return isFull
     }

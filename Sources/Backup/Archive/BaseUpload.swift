@@ -24,8 +24,12 @@ struct BaseUpload {
         in chain: ChainName, at start: ArchivePosition, state: StoreState, nonce: UInt32,
         manifest: BaseManifest
     ) {
-        (self.chain, self.start, self.nonce) = (chain, start, nonce)
-        (pageCount, end, self.manifest) = (state.pageCount, state, manifest)
+        self.chain = chain
+        self.start = start
+        self.nonce = nonce
+        pageCount = state.pageCount
+        end = state
+        self.manifest = manifest
     }
 
     var hasAllParts: Bool { copiedPages == pageCount }
@@ -51,7 +55,9 @@ struct BaseUpload {
         let path = chain.path + PartName.folder + name.text
         let file = ArchiveFile.seal(part.encoded(), as: path)
         try store.write(path, file)
-        (copiedPages, partCount, end) = (copiedPages + UInt32(count), partCount + 1, state)
+        copiedPages = copiedPages + UInt32(count)
+        partCount = partCount + 1
+        end = state
         byteCount += file.count
         return file.count
     }
@@ -75,7 +81,8 @@ struct BaseUpload {
         let name = BaseName(start: start.index, nonce: nonce, end: position, since: since)
         var manifest = manifest
         manifest.startRevision = start.revision
-        (manifest.pageCount, manifest.partCount) = (UInt64(pageCount), partCount)
+        manifest.pageCount = UInt64(pageCount)
+        manifest.partCount = partCount
         let path = chain.path + BaseName.folder + name.text
         try store.write(path, ArchiveFile.seal(manifest.encoded(), as: path))
         return name

@@ -24,8 +24,11 @@ struct LogTail {
 
     /// - Parameter cursor: reading starts after this index; entries between `end` and `cursor` must change no pages.
     init(chain: ChainName, end: ArchivePosition, cursor: LogIndex, isInBatch: Bool = false) {
-        (self.chain, self.end, self.cursor) = (chain, end, cursor)
-        (newest, self.isInBatch) = (end, isInBatch)
+        self.chain = chain
+        self.end = end
+        self.cursor = cursor
+        newest = end
+        self.isInBatch = isInBatch
     }
 
     var isEmpty: Bool { entries.isEmpty }
@@ -74,7 +77,8 @@ struct LogTail {
                 index: entry.index, term: entry.term, second: clock, changes: Bytes(changes)))
         byteCount += changes.count
         isInBatch = summary.isContinued
-        (newest.index, newest.hash) = (entry.index, summary.databaseHash)
+        newest.index = entry.index
+        newest.hash = summary.databaseHash
         if !isInBatch { newest.revision = summary.header.revision }
     }
 
@@ -100,7 +104,10 @@ struct LogTail {
             byteCount: message.count + ArchiveFile.overheadBytes)
         let path = chain.path + SegmentName.folder + name.text
         try store.write(path, ArchiveFile.seal(message, as: path))
-        (end, newest, entries, byteCount) = (position, position, [], 0)
+        end = position
+        newest = position
+        entries = []
+        byteCount = 0
         lastSegment = name
         return name.byteCount
     }

@@ -42,9 +42,9 @@ struct AgeHeader {
 
     /// - Parameter name: printable ASCII without spaces.
     init(for key: RecoveryKey, name: String) {
-        let (fileKey, nonce, salt) = (
-            Primitives.random(16), Primitives.random(16), Primitives.random(16)
-        )
+        let fileKey = Primitives.random(16)
+        let nonce = Primitives.random(16)
+        let salt = Primitives.random(16)
         let ephemeral = Primitives.random(32)
         guard let share = Primitives.x25519(ephemeral),
             let shared = Primitives.x25519(ephemeral, key.publicKey)

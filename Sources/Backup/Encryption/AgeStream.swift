@@ -39,7 +39,8 @@ struct AgeStream {
     /// Decrypts the next bytes, which are whole chunks unless they end the file.
     private mutating func open(_ sealed: ArraySlice<UInt8>, isEnd: Bool) throws(AgeError) -> [UInt8]
     {
-        var (rest, plain) = (sealed, [UInt8]())
+        var rest = sealed
+        var plain = [UInt8]()
         plain.reserveCapacity(sealed.count)
         repeat {
             let chunk = rest.prefix(Self.sealedChunkBytes)
@@ -53,7 +54,8 @@ struct AgeStream {
 
     static func encrypt(_ plain: [UInt8], as name: String, with key: RecoveryKey) -> [UInt8] {
         let header = AgeHeader(for: key, name: name)
-        var (stream, file) = (AgeStream(header), header.bytes)
+        var stream = AgeStream(header)
+        var file = header.bytes
         _ = stream.seal(plain[...], isEnd: true, into: &file)
         return file
     }
@@ -75,7 +77,8 @@ struct AgeStream {
         let header = try withFileErrors(file.path) { () throws(AgeError) in
             try AgeHeader(reading: start, keys: keys, name: name)
         }
-        var (stream, offset) = (AgeStream(header), UInt64(header.bytes.count))
+        var stream = AgeStream(header)
+        var offset = UInt64(header.bytes.count)
         repeat {
             let count = min(UInt64(16 * sealedChunkBytes), file.byteCount - offset)
             let sealed = try file.bytes(at: offset, Int(count))

@@ -47,7 +47,8 @@ package final class EncryptedArchive: ArchiveStore {
 
     /// - Parameter keys: not empty if anything is to be written.
     package init(_ store: any ArchiveStore, keys: [RecoveryKey]) {
-        (self.store, self.keys) = (store, keys)
+        self.store = store
+        self.keys = keys
     }
 
     package var location: String { store.location }

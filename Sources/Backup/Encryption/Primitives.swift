@@ -34,7 +34,8 @@ enum Primitives {
         let own = EVP_PKEY_new_raw_private_key(NID_X25519, nil, scalar, scalar.count)
         defer { EVP_PKEY_free(own) }
         defer { ERR_clear_error() }
-        var (result, count) = ([UInt8](repeating: 0, count: 32), 32)
+        var result = [UInt8](repeating: 0, count: 32)
+        var count = 32
         guard own != nil else { return nil }
         guard let point else {
             return EVP_PKEY_get_raw_public_key(own, &result, &count) == 1 ? result : nil
@@ -89,7 +90,8 @@ final class ChaChaPoly {
     private func run(_ input: ArraySlice<UInt8>, into output: inout [UInt8]) -> Bool {
         let start = output.count
         output += input
-        var (count, rest): (Int32, UInt8) = (0, 0)
+        var count: Int32 = 0
+        var rest: UInt8 = 0
         let isUpdated =
             input.isEmpty
             || output.withUnsafeMutableBufferPointer { buffer in

@@ -24,7 +24,8 @@ package struct RecoveryKey: Equatable, Sendable, CustomStringConvertible {
 
     private init?(secret: [UInt8]) {
         guard secret.count == 32, let publicKey = Primitives.x25519(secret) else { return nil }
-        (self.secret, self.publicKey) = (secret, publicKey)
+        self.secret = secret
+        self.publicKey = publicKey
         authenticationKey = Primitives.hkdf(secret, "martlet/v1 authentication")
         recipient = Bech32.text(publicKey, prefix: "age")
     }
@@ -110,7 +111,8 @@ private enum Bech32 {
     }
 
     private static func remainder(_ prefix: String, _ data: [UInt8]) -> UInt32 {
-        let (high, low) = (prefix.utf8.map { $0 >> 5 }, prefix.utf8.map { $0 & 31 })
+        let high = prefix.utf8.map { $0 >> 5 }
+        let low = prefix.utf8.map { $0 & 31 }
         var sum: UInt32 = 1
         for value in high + [0] + low + data {
             let overflow = sum >> 25

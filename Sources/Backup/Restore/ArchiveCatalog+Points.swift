@@ -243,7 +243,8 @@ extension ArchiveCatalog {
 
     /// Warns if the target is not in the newest history, or if another history has the same revision.
     private func warnings(of target: ArchiveTarget, in lineage: [Candidate]) -> [String] {
-        let (timeline, revision) = (lineage[0].chain.name.timeline, target.revision)
+        let timeline = lineage[0].chain.name.timeline
+        let revision = target.revision
         guard
             lineage.contains(where: {
                 $0.chain.name == target.chain.name && revision <= $0.revisionMax

@@ -23,7 +23,10 @@ package struct ScheduledBackup: Equatable {
     package let second: Int64
 
     package init(path: String, timeline: UInt64?, revision: Int64, second: Int64) {
-        (self.path, self.timeline, self.revision, self.second) = (path, timeline, revision, second)
+        self.path = path
+        self.timeline = timeline
+        self.revision = revision
+        self.second = second
     }
 
     /// The file's name, without its directory or prefix.

@@ -29,7 +29,9 @@ package final class ArchivePrefetch: @unchecked Sendable {
     private var end: Int
 
     package init(_ files: [UpcomingFile], threads: Int, fetch: @escaping Fetch) {
-        (self.files, self.fetch, end) = (files, fetch, files.count)
+        self.files = files
+        self.fetch = fetch
+        end = files.count
         // The threads are detached, because a command must not wait for a hung request whose file it does not need.
         for _ in 0..<min(threads, files.count) { _ = SystemThread { [self] in run() } }
     }
@@ -54,7 +56,8 @@ package final class ArchivePrefetch: @unchecked Sendable {
     /// Lets the threads exit; only the reader calls this.
     package func cancel() {
         monitor.lock()
-        (end, fetched) = (0, [:])
+        end = 0
+        fetched = [:]
         hasCapacity.broadcast()
         monitor.unlock()
         stopping.trigger()

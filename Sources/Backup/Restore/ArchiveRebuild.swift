@@ -25,7 +25,8 @@ package final class ArchiveRebuild {
     package init(from store: any ArchiveStore, beside siblingPath: String) throws(CommandError) {
         let (descriptor, name) = try ScratchFile.create(for: store.location, beside: siblingPath)
         defer { unlink(name) }
-        (self.store, self.descriptor) = (store, descriptor)
+        self.store = store
+        self.descriptor = descriptor
         file = try withFileErrors(name) { () throws(DiskError) in
             try PosixDisk().open(name, create: false)
         }
@@ -212,7 +213,8 @@ package final class ArchiveRebuild {
 
     private func applyNext(_ replay: ArchiveReplay, _ progress: Progress) throws(ArchiveError) {
         try replay.applyNext()
-        let (done, total) = (replay.segmentsRead, replay.plannedSegments?.count ?? 0)
+        let done = replay.segmentsRead
+        let total = replay.plannedSegments?.count ?? 0
         progress.update(UInt64(done), "(file \(done) of \(max(done, total)))")
     }
 

@@ -39,7 +39,8 @@ package enum CivilTime {
     }
 
     private static func localComponents(_ second: Int64) -> tm {
-        var (time, parts) = (time_t(min(max(second, 0), 1 << 38)), tm())
+        var time = time_t(min(max(second, 0), 1 << 38))
+        var parts = tm()
         tzset()
         localtime_r(&time, &parts)
         return parts
@@ -84,7 +85,8 @@ package enum CivilTime {
         while case let first = wallTime - (offset ?? localOffsets(around: wallTime)[0]),
             first > now + 1
         {
-            (next, wallTime) = (first, wallTime - daySeconds)
+            next = first
+            wallTime = wallTime - daySeconds
         }
         let found = try moment(showing: wallTime, offset: offset)
         guard next - now > nearFutureSeconds else {
@@ -128,7 +130,9 @@ package enum CivilTime {
 
     /// The start of a day in UTC; nil if there is no such day.
     private static func midnight(of date: [Int32]) -> Int64? {
-        let (year, month, day) = (Int64(date[0]), Int64(date[1]), Int64(date[2]))
+        let year = Int64(date[0])
+        let month = Int64(date[1])
+        let day = Int64(date[2])
         let days = UTCTime.daysSince1970(year: year, month: month, day: day)
         let nextMonth = UTCTime.daysSince1970(year: year, month: month + 1, day: 1)
         return (1...12).contains(month) && day >= 1 && days < nextMonth ? days * daySeconds : nil

@@ -30,7 +30,9 @@ package final class DirectoryArchive: ArchiveStore {
         spareBytes: @escaping () -> UInt64 = { 0 }
     ) {
         location = root.hasSuffix("/") ? root : root + "/"
-        (self.disk, self.writer, self.spareBytes) = (disk, writer, spareBytes)
+        self.disk = disk
+        self.writer = writer
+        self.spareBytes = spareBytes
     }
 
     package func list(_ folder: String, after: String, before: String?) throws(ArchiveError)

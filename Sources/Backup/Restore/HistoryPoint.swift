@@ -21,7 +21,10 @@ package struct HistoryPoint: Equatable, Sendable {
     package static let acceptedFormats =
         "a revision, or a time such as 14:03, \"10m ago\" or 2026-01-02T14:03:00Z"
 
-    package init(revision: Int64) { (kind, text) = (.revision(revision), "\(revision)") }
+    package init(revision: Int64) {
+        kind = .revision(revision)
+        text = "\(revision)"
+    }
 
     package init(_ input: String, flag: String, now: Int64) throws(CommandError) {
         text = input.split(whereSeparator: \.isWhitespace).joined(separator: " ")
@@ -44,7 +47,8 @@ package struct HistoryPoint: Equatable, Sendable {
                 "--\(flag): \(CivilTime.text(second)) is in the future; it is \(CivilTime.text(now)) now"
             )
         }
-        (kind, self.now) = (.time(second), now)
+        kind = .time(second)
+        self.now = now
     }
 
     /// Parses a duration such as "10m ago", "1h30m", "2d" or "10 minutes ago" into seconds.
@@ -73,7 +77,8 @@ package struct HistoryPoint: Equatable, Sendable {
     /// Returns the revision that the lookup found; throws if the recorded times allow more than one.
     package func revision(from lookup: TimeLookup, in source: String) throws(CommandError) -> Int64
     {
-        let (earliest, latest) = (lookup.revisions.lowerBound, lookup.revisions.upperBound)
+        let earliest = lookup.revisions.lowerBound
+        let latest = lookup.revisions.upperBound
         guard earliest < latest else { return latest }
         if let labeled = lookup.labeled {
             throw .refused(

@@ -18,7 +18,9 @@ package final class PastDatabase {
 
     init(_ connection: Connection, name: String, owner: AnyObject) throws(CommandError) {
         let reader = KeyReader(connection: connection)
-        (self.name, self.reader, self.owner) = (name, reader, owner)
+        self.name = name
+        self.reader = reader
+        self.owner = owner
         (revision, compacted) = try withFileErrors(name) { () throws(StorageError) in
             guard try Schema.exists(on: connection) else {
                 throw .incompatible(file: name, found: "no Martlet tables")
@@ -134,8 +136,10 @@ package final class PastDatabase {
                 guard try cursor.next() else { return nil }
                 let value = try cursor.withValue { Bytes(Array($0)) }
                 return .with {
-                    ($0.key, $0.value) = (Bytes(Array(cursor.key)), value)
-                    ($0.lease, $0.modRevision) = (cursor.record.lease, cursor.record.revision.main)
+                    $0.key = Bytes(Array(cursor.key))
+                    $0.value = value
+                    $0.lease = cursor.record.lease
+                    $0.modRevision = cursor.record.revision.main
                 }
             }
         }

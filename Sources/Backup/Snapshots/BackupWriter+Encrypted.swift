@@ -106,7 +106,8 @@ extension BackupWriter {
     private func copyState(encryptingWith key: RecoveryKey) throws(BackupError) -> Copy {
         // Nothing but a detached write touches the backup disk while the state is pinned.
         var name = try currentName()
-        let (existing, space) = (try listed(), try space())
+        let existing = try listed()
+        let space = try space()
         let output = try withOutputErrors { () throws(CommandError) in
             try OutputFile(
                 "\(directory)/\(name.text)", disk: disk, writer: identity.member.rawValue)
@@ -122,8 +123,12 @@ extension BackupWriter {
         }
         try space(size ?? 0)
         let header = AgeHeader(for: key, name: name.text)
-        var (stream, sealed, plain) = (AgeStream(header), header.bytes, [UInt8]())
-        var (offset, due, hasMore) = (UInt64(0), MonotonicClock.nanoseconds, true)
+        var stream = AgeStream(header)
+        var sealed = header.bytes
+        var plain = [UInt8]()
+        var offset = UInt64(0)
+        var due = MonotonicClock.nanoseconds
+        var hasMore = true
         let digest = SHA256()
         while hasMore {
             let hashed = plain.count

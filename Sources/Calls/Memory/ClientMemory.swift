@@ -38,7 +38,8 @@ package final class ClientMemory: Sendable {
         capacity: Int = 1 << 40,
         report: @escaping Report = { _, _, _ in }
     ) {
-        (self.capacity, self.report) = (capacity, report)
+        self.capacity = capacity
+        self.report = report
     }
 
     package var usedBytes: Int { used.load(ordering: .relaxed) }
@@ -146,7 +147,9 @@ package final class MemoryCharge {
 
     /// - Parameter isLongLived: whether the client controls how long the memory is held.
     package init(_ bytes: Int, to memory: ClientMemory, isLongLived: Bool = false) {
-        (self.memory, self.isLongLived, self.bytes) = (memory, isLongLived, bytes)
+        self.memory = memory
+        self.isLongLived = isLongLived
+        self.bytes = bytes
         memory.add(bytes, longLived: isLongLived ? bytes : 0)
     }
 

@@ -20,7 +20,9 @@ package struct ExceededLimit: Hashable, Sendable {
     package var kind: Kind
 
     package init(_ kind: Kind, of member: UInt64 = 0, memoryMebibytes: UInt32 = 0) {
-        (self.kind, self.member, self.memoryMebibytes) = (kind, member, memoryMebibytes)
+        self.kind = kind
+        self.member = member
+        self.memoryMebibytes = memoryMebibytes
     }
 
     /// Makes a limit from the numbers in a message of another member.

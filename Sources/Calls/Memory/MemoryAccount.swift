@@ -39,7 +39,9 @@ package final class MemoryAccount {
 
     private func flush() {
         shared.add(pending, longLived: pendingLongLived, unread: pendingUnread)
-        (pending, pendingLongLived, pendingUnread) = (0, 0, 0)
+        pending = 0
+        pendingLongLived = 0
+        pendingUnread = 0
     }
 
     private var usedBytes: Int { shared.usedBytes + pending }
@@ -143,9 +145,8 @@ package final class MemoryAccount {
     /// - Parameter isLightlyLoaded: whether long-lived allocations may fill 55 % of the capacity instead of 45 %, or
     ///   75 % while messages leave that free.
     package func admits(longLived bytes: Int, isLightlyLoaded: Bool) -> Bool {
-        let (total, percent) = (
-            shared.longLivedBytes + pendingLongLived + bytes, shared.capacity / 100
-        )
+        let total = shared.longLivedBytes + pendingLongLived + bytes
+        let percent = shared.capacity / 100
         guard isLightlyLoaded else { return total <= 45 * percent }
         return total <= 55 * percent || (total <= 75 * percent && fits(bytes, percent: 90))
     }

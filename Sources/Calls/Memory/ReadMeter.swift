@@ -32,7 +32,8 @@ package struct ReadMeter {
             deadline = (deadline ?? now() + Self.allowanceNanoseconds) + added
             speed = .slow
         } else if let end = deadline {
-            (speed, deadline) = (now() <= end ? .fast : .slow, nil)
+            speed = now() <= end ? .fast : .slow
+            deadline = nil
         }
         unreadBytes = bytes
     }

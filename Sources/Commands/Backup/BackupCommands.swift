@@ -55,7 +55,8 @@ struct BackupCommands {
                 OutputFormat.flag,
             ] + BackupSource.flags)
         return Command(words: ["backup", name], spec: form) { (flags) throws(CommandError) in
-            let (output, text) = (try OutputFormat(flags), flags.text("timeline"))
+            let output = try OutputFormat(flags)
+            let text = flags.text("timeline")
             let source = try BackupSource(flags)
             let contents = try source.contents(of: flags.files[0])
             // Showing a plain archive trusts nothing in it.
@@ -218,7 +219,8 @@ struct BackupCommands {
     // MARK: verify
 
     private func verify() throws(CommandError) {
-        var (verified, faults): ([JSON], [String]) = ([], [])
+        var verified: [JSON] = []
+        var faults: [String] = []
         for timeline in timelines {
             let fields = printHeading(timeline)
             var ranges: [JSON] = []

@@ -34,7 +34,8 @@ struct BackupSource {
     }
 
     init(_ flags: CommandFlags, allowsPlain: Bool) throws(CommandError) {
-        (keys, self.allowsPlain) = (try Self.givenKeys(flags), allowsPlain)
+        keys = try Self.givenKeys(flags)
+        self.allowsPlain = allowsPlain
         expectsEncryption = !keys.isEmpty
         guard let member = LocalMember.find(),
             case .success(let configuration) = Result(catching: { try member.load().configuration })
@@ -44,7 +45,8 @@ struct BackupSource {
             let held = Result {
                 try RecoveryKey.all(inFile: member.path(configuration.backup.keyFile))
             }
-            (keys, expectsEncryption) = (keys.adding(held.orNil ?? []), true)
+            keys = keys.adding(held.orNil ?? [])
+            expectsEncryption = true
         } else if !configuration.caDirectory.isEmpty {
             let folder = CAFolder(member.path(configuration.caDirectory))
             guard let config = Result(catching: folder.backupConfig).orNil else { return }
@@ -196,9 +198,8 @@ struct BackupSource {
                     + "you trust it, add --allow-plain\(other ?? "")")
         }
         guard let catalog = contents.encrypted else {
-            let (files, last) = (
-                contents.scheduled, contents.scheduled.max { $0.second < $1.second }
-            )
+            let files = contents.scheduled
+            let last = contents.scheduled.max { $0.second < $1.second }
             let others = last.map {
                 "\nIt has \(Units.count(files.count, "scheduled backup")), \(files.count(where: \.isEncrypted)) "
                     + "encrypted; the newest is \($0.path)"

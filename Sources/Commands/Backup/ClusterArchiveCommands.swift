@@ -94,7 +94,8 @@ struct ClusterArchiveCommands {
         let location =
             if let named = flags.operands.first { named } else { try clusterArchiveLocation() }
         let source = try BackupSource(flags)
-        let (record, began) = (try sendRequest(.check), MonotonicClock.now)
+        let record = try sendRequest(.check)
+        let began = MonotonicClock.now
         let (catalog, target) = try retrying {
             () throws(CommandError) -> (ArchiveCatalog, ArchiveTarget) in
             let catalog = try source.archive(location)
@@ -279,7 +280,8 @@ struct ClusterArchiveCommands {
         -> Result
     {
         // A watchdog exits the process, because an attempt can block far past the deadline on a hung bucket or disk.
-        let (ended, wait) = (StopSignal(), flags.text("wait"))
+        let ended = StopSignal()
+        let wait = flags.text("wait")
         let limit = (deadline.milliseconds + Self.attemptMilliseconds) * 1_000_000
         let watchdog = SystemThread {
             guard ended.pause(until: limit) else { return }

@@ -8,8 +8,15 @@ internal import Transport
 extension ClusterClient {
     /// Runs a query and buffers all its rows; for small results only.
     func rows(_ sql: String, isLocal: Bool) throws(CommandError) -> [[QueryValue]] {
-        var (width, values) = (0, [QueryValue]())
-        try stream(.query, QueryRequest.with { ($0.sql, $0.isLocal) = (sql, isLocal) }) {
+        var width = 0
+        var values = [QueryValue]()
+        try stream(
+            .query,
+            QueryRequest.with {
+                $0.sql = sql
+                $0.isLocal = isLocal
+            }
+        ) {
             (part: QueryPart) in
             width = max(width, part.columns.count)
             values += part.values

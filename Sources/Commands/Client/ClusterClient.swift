@@ -50,8 +50,11 @@ final class ClusterClient {
         _ endpoints: EndpointFlags, timeout: Int = 10_000, token: String? = nil,
         awaitsRecovery: Bool = true, needsLeader: Bool = true
     ) {
-        (self.endpoints, self.timeout, self.token) = (endpoints, timeout, token)
-        (self.awaitsRecovery, self.needsLeader) = (awaitsRecovery, needsLeader)
+        self.endpoints = endpoints
+        self.timeout = timeout
+        self.token = token
+        self.awaitsRecovery = awaitsRecovery
+        self.needsLeader = needsLeader
     }
 
     var currentURL: EndpointURL { endpoints.urls[position % endpoints.urls.count] }
@@ -95,7 +98,8 @@ final class ClusterClient {
                     do throws(CommandError) {
                         try body(part)
                     } catch {
-                        (failure, connection) = (error, nil)
+                        failure = error
+                        connection = nil
                     }
                 }
             }
@@ -167,7 +171,9 @@ final class ClusterClient {
             let found = try MemberSearch.connect(
                 endpoints, from: position, failed: failed,
                 graceNanoseconds: min(round, 4) * Self.graceNanoseconds, needsLeader: needsLeader)
-            (connection, position, hasConnected) = (found, found.index, true)
+            connection = found
+            position = found.index
+            hasConnected = true
             return found
         } catch {
             guard hasConnected, !CallInterrupt.isRequested else { throw error }
@@ -247,7 +253,8 @@ final class ClusterClient {
 
     /// Drops the connection, so that the next call uses the next endpoint.
     func skipMember() {
-        (connection, token) = (nil, nil)
+        connection = nil
+        token = nil
         position += 1
     }
 

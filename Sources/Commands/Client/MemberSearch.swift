@@ -35,13 +35,16 @@ enum MemberSearch {
     ) throws(ClientError) -> Connection {
         let parallel = Parallel<Result<Connection, ClientError>>()
         let count = endpoints.urls.count
-        var (startedCount, doneCount, lastStart) = (0, 0, UInt64(0))
+        var startedCount = 0
+        var doneCount = 0
+        var lastStart = UInt64(0)
         while true {
             if startedCount < count {
                 let index = (first + startedCount) % count
                 let target = endpoints.target(endpoints.urls[index])
                 parallel.start { Result { () throws(ClientError) in try check(target, index) } }
-                (startedCount, lastStart) = (startedCount + 1, MonotonicClock.nanoseconds)
+                startedCount = startedCount + 1
+                lastStart = MonotonicClock.nanoseconds
             }
             let results = parallel.wait(
                 forMoreThan: doneCount, until: MonotonicClock.nanoseconds + staggerNanoseconds
@@ -49,7 +52,9 @@ enum MemberSearch {
             .compactMap { $0 }
             doneCount = results.count
             try CallInterrupt.check()
-            var (found, reasons, fault) = ([Connection](), [String](), ConnectionFault.other)
+            var found = [Connection]()
+            var reasons = [String]()
+            var fault = ConnectionFault.other
             for result in results {
                 switch result {
                 case .success(let connection): found.append(connection)

@@ -48,11 +48,14 @@ struct ConfigClient {
         secrets: BackupSecrets = .empty, beforeCommit: () throws(CommandError) -> Void = {},
         _ edit: (inout ConfigChange, ConfigRecord) -> Void
     ) throws(CommandError) {
-        var (change, attempts) = (ConfigChange.empty, 0)
+        var change = ConfigChange.empty
+        var attempts = 0
         while true {
             let record = try read().record
-            (change.id, change.generation) = (.random(in: 1 ... .max), record.generation)
-            (change.values, change.backup) = (record.values, record.backup)
+            change.id = .random(in: 1 ... .max)
+            change.generation = record.generation
+            change.values = record.values
+            change.backup = record.backup
             edit(&change, record)
             attempts += 1
             do throws(CommandError) {
@@ -78,7 +81,8 @@ struct ConfigClient {
             while true {
                 usleep(Self.pollMicroseconds)
                 let response = try read()
-                let (record, members) = (response.record, response.members)
+                let record = response.record
+                let members = response.members
                 guard record.proposal.id == id else { throw .refused(ConfigRecord.overtaken) }
                 let awaited = record.awaited(among: members.map(\.id))
                 guard !awaited.isEmpty else { return try next() }
@@ -137,7 +141,9 @@ struct ConfigClient {
         throws(CommandError) -> ConfigResponse
     {
         let request = ConfigRequest.with {
-            ($0.action, $0.change, $0.secrets) = (action, change, secrets)
+            $0.action = action
+            $0.change = change
+            $0.secrets = secrets
         }
         var response: ConfigResponse?
         do throws(ClientError) {

@@ -111,7 +111,8 @@ enum ConfigCommands {
         _ flags: CommandFlags
     ) throws(CommandError) {
         let client = try ConfigClient(flags)
-        let (record, survey) = (try client.read().record, try client.survey())
+        let record = try client.read().record
+        let survey = try client.survey()
         let older = survey.members.filter { $0.report != nil && $0.report?.config == nil }.map(
             \.name)
         guard older.isEmpty || changes.values.allSatisfy({ $0 == nil }) else {
@@ -203,7 +204,8 @@ enum ConfigCommands {
             guard let now = report.config?[setting] else { return nil }
             let next = value?.text ?? now.flagText
             // A number of revisions cannot be compared with a time, so it counts as the loss that it may be.
-            let (before, after) = (number(now.text) ?? .max, number(next) ?? 1)
+            let before = number(now.text) ?? .max
+            let after = number(next) ?? 1
             switch setting {
             case .historyRetention where after > 0 && (before == 0 || after < before):
                 return "History beyond \(next) will be compacted; the retention is \(now.text) now."
@@ -231,13 +233,17 @@ enum ConfigCommands {
     // MARK: list
 
     private static func list(_ flags: CommandFlags) throws(CommandError) {
-        let (format, client) = (try OutputFormat(flags), try ConfigClient(flags))
-        let (response, survey) = (try client.read(), try client.survey())
+        let format = try OutputFormat(flags)
+        let client = try ConfigClient(flags)
+        let response = try client.read()
+        let survey = try client.survey()
         let record = response.record
-        var (rows, objects) = ([["NAME", "VALUE", "ORIGIN", "NOTE"]], [JSON]())
+        var rows = [["NAME", "VALUE", "ORIGIN", "NOTE"]]
+        var objects = [JSON]()
         for setting in ClusterSetting.allCases {
             let members = flagValues(of: setting, survey, bucket: response.flagBucket)
-            let (given, distinct) = (members.filter(\.isGiven), Set(members.map(\.text)))
+            let given = members.filter(\.isGiven)
+            let distinct = Set(members.map(\.text))
             let stored = (record.values + record.backup.values)[setting]?.text
             let value = stored ?? (distinct.count == 1 ? distinct.first : nil)
             let origin = stored != nil ? "cluster" : given.isEmpty ? "default" : "flag"

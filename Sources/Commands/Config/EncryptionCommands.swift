@@ -49,7 +49,8 @@ enum EncryptionCommands {
     ]
 
     private static func encrypt(_ flags: CommandFlags) throws(CommandError) {
-        let (rotates, isOff) = (try flags.boolean("rotate"), try flags.boolean("off"))
+        let rotates = try flags.boolean("rotate")
+        let isOff = try flags.boolean("off")
         guard !rotates || !isOff else { throw .usage("give either --rotate or --off") }
         let client = try ConfigClient(flags)
         let record = try client.read().record
@@ -64,9 +65,8 @@ enum EncryptionCommands {
             let key = record.backup.hasKey ? record.backup.key : record.inherited.key
             throw .refused("backups are encrypted already, for \(key). --rotate replaces the key")
         }
-        let (key, hadBucket) = (
-            try RecoveryKey(), try client.survey().newest?.config?[.bucket]?.text != "none"
-        )
+        let key = try RecoveryKey()
+        let hadBucket = try client.survey().newest?.config?[.bucket]?.text != "none"
         // The key is printed before the commit, so that no backup can depend on a key that nobody has seen.
         try client.change(secrets: .with { $0.keys = key.text }) { () throws(CommandError) in
             Console.warn(
@@ -136,9 +136,8 @@ enum EncryptionCommands {
             values =
                 record.inherited.values.isEmpty ? record.backup.values : record.inherited.values
             guard !record.inherited.values.isEmpty else { return }
-            (change.backup.values, change.backup.credentials) = (
-                values, record.inherited.credentials
-            )
+            change.backup.values = values
+            change.backup.credentials = record.inherited.credentials
             change.resumes = true
         }
         let text = values.map { "\($0.name)=\($0.text)" }.joined(separator: " ")

@@ -24,7 +24,8 @@ enum EnvironmentFile {
 
     /// Returns `text` with every assignment of `name` set to `value`; nil if it is unclear where one of them ends.
     static func setting(_ name: String, to value: String, in text: String) -> String? {
-        var (result, rest) = ("", text[...])
+        var result = ""
+        var rest = text[...]
         for statement in Statement.all(in: text) where statement.name == name {
             guard let source = statement.source else { continue }
             if statement.swallowsLines || statement.hasSecondSetting { return nil }
@@ -44,9 +45,11 @@ enum EnvironmentFile {
 
     /// Splits a value into arguments at whitespace that is neither quoted nor escaped, as systemd splits `$NAME`.
     static func words(of value: String) -> [String] {
-        var (rest, words) = (value.drop(while: \.isWhitespace), [String]())
+        var rest = value.drop(while: \.isWhitespace)
+        var words = [String]()
         while !rest.isEmpty {
-            var (word, quote) = ("", Character?.none)
+            var word = ""
+            var quote = Character?.none
             while let next = rest.popFirst(), quote != nil || !next.isWhitespace {
                 switch next {
                 case "\\": if let escaped = rest.popFirst() { word.append(escaped) }

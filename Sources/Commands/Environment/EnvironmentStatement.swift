@@ -19,7 +19,8 @@ struct EnvironmentStatement {
     var value: String { (quoted ?? "") + unquoted }
 
     static func all(in text: String) -> [EnvironmentStatement] {
-        var (rest, all) = (text[...].unicodeScalars, [EnvironmentStatement]())
+        var rest = text[...].unicodeScalars
+        var all = [EnvironmentStatement]()
         while true {
             rest = rest.drop { isBlank($0) || isLineEnd($0) }
             if rest.isEmpty { return all }
@@ -36,7 +37,8 @@ struct EnvironmentStatement {
     private init(consuming rest: inout Scalars) {
         let line = rest.prefix { !Self.isLineEnd($0) }
         guard !Self.isComment(line), let equals = line.dropFirst().firstIndex(of: "=") else {
-            (key, rest) = (Substring(line), rest[line.endIndex...])
+            key = Substring(line)
+            rest = rest[line.endIndex...]
             return
         }
         key = Substring(line[..<equals])

@@ -26,8 +26,10 @@ struct ProcessSettings: SettingsSource {
 
     /// - Parameter file: the configuration file that was read, if any.
     init(_ started: Configuration, arguments: [String], file: (path: String, text: String)?) {
-        (self.started, self.arguments) = (started, arguments)
-        let (path, variables) = (ProcessArguments.program, ProcessArguments.environment)
+        self.started = started
+        self.arguments = arguments
+        let path = ProcessArguments.program
+        let variables = ProcessArguments.environment
         environment = WatchedEnvironment(variables, unit: startedUnit?.unit)
         shown =
             Flag.redacting([path] + arguments)

@@ -20,16 +20,20 @@ struct WatchedEnvironment: Sendable {
 
         /// A file that was not read at the start.
         init(unused path: String) {
-            (self.path, stamp, variables) = (path, FileStamp(path: ""), [:])
+            self.path = path
+            stamp = FileStamp(path: "")
+            variables = [:]
         }
 
         init(_ path: String) {
-            (self.path, stamp) = (path, FileStamp(path: path))
+            self.path = path
+            stamp = FileStamp(path: path)
             if access(path, F_OK) != 0, errno == ENOENT { variables = [:] }
             guard InputFile.isFile(path),
                 case .success(let contents) = Result(catching: { try EnvironmentFile.read(path) })
             else { return }
-            (variables, errors) = (EnvironmentFile.variables(in: contents.text), contents.errors)
+            variables = EnvironmentFile.variables(in: contents.text)
+            errors = contents.errors
             hasCarriageReturns = contents.hasCarriageReturns
         }
     }
@@ -69,7 +73,8 @@ struct WatchedEnvironment: Sendable {
     /// - Parameter unit: the service as it is now; nil to assume that it is unchanged.
     func next(unit: UnitProperties?) -> NextSettings {
         var next = NextSettings(environment: started)
-        var (before, after) = (unitVariables, unit?.environment ?? unitVariables)
+        var before = unitVariables
+        var after = unit?.environment ?? unitVariables
         var hasUnreadableFile = false
         let listed = unit?.environmentFiles.map(\.path) ?? unitPaths
         let paths = listed + files.dropFirst(unitPaths.count).map(\.path)

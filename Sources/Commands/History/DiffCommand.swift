@@ -29,7 +29,8 @@ enum DiffCommand {
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
-        let (from, to) = (try HistoryPoint("from", of: flags), try HistoryPoint("to", of: flags))
+        let from = try HistoryPoint("from", of: flags)
+        let to = try HistoryPoint("to", of: flags)
         let output = try OutputFormat(flags)
         let session = try HistorySession(flags, sourceFlag: "source")
         guard from != nil || session.hasSource else {

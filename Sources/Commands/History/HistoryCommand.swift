@@ -44,7 +44,8 @@ struct HistoryCommand {
     private var second: Int64 = 0
 
     private init(session: HistorySession, since: HistoryPoint, output: OutputFormat) {
-        (self.session, self.since) = (session, since)
+        self.session = session
+        self.since = since
         listing = HistoryListing(output)
         switch since.kind {
         case .revision(let revision): listedRevision = max(1, revision - 1)
@@ -162,7 +163,11 @@ struct HistoryCommand {
     ) throws(Failure) {
         var position = PackedRevision(main: listedRevision + 1).rawValue
         while position > 0, listedRevision < end {
-            let page = try read(.with { ($0.position, $0.through) = (position, end) })
+            let page = try read(
+                .with {
+                    $0.position = position
+                    $0.through = end
+                })
             skip(through: min(page.compacted, end), "are compacted")
             for change in page.changes where change.second == 0 || change.second >= second {
                 listing.add(change)

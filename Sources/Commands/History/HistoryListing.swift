@@ -21,13 +21,16 @@ struct HistoryListing {
         let isBulk: Bool
 
         init(_ changes: RevisionChanges) {
-            (self.changes, last, lastSecond) = (changes, changes.revision, changes.second)
+            self.changes = changes
+            last = changes.revision
+            lastSecond = changes.second
             isBulk = changes.deleted >= HistoryListing.massDeletionMin
         }
 
         mutating func add(_ next: RevisionChanges) {
             changes.add(next)
-            (last, lastSecond) = (next.revision, next.second)
+            last = next.revision
+            lastSecond = next.second
         }
     }
 

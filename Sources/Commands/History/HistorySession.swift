@@ -62,10 +62,12 @@ final class HistorySession {
         guard !prefix.unicodeScalars.contains("\u{fffd}") else {
             throw .usage("PREFIX is not valid UTF-8: use the part before the first invalid byte")
         }
-        (self.flags, self.prefix) = (flags, prefix)
+        self.flags = flags
+        self.prefix = prefix
         let named = flags.text(sourceFlag)
         let isRedirected = connectsToSource && Self.isCluster(named)
-        (source, self.sourceFlag) = (isRedirected ? "" : named, sourceFlag)
+        source = isRedirected ? "" : named
+        self.sourceFlag = sourceFlag
         guard !named.isEmpty || !flags.isGiven(sourceFlag) else {
             throw .usage("--\(sourceFlag) is empty")
         }
@@ -119,18 +121,25 @@ final class HistorySession {
 
     /// The cluster's ID and revision.
     func header() throws(CommandError) -> ResponseHeader {
-        let request = RangeRequest.with { ($0.key, $0.countOnly) = (range.key, true) }
+        let request = RangeRequest.with {
+            $0.key = range.key
+            $0.countOnly = true
+        }
         return (try client.call(.range, request) as ReceivedHeaderResponse).header
     }
 
     /// The keys that the cluster has at a revision, read in pages of about 4 MiB.
     func liveKeys(at revision: Int64) -> KeyStream {
         var request = RangeRequest.with {
-            ($0.key, $0.rangeEnd, $0.revision, $0.limit) = (range.key, range.end, revision, 32)
+            $0.key = range.key
+            $0.rangeEnd = range.end
+            $0.revision = revision
+            $0.limit = 32
             // A standby's past revisions must be readable while its source is down.
             $0.serializable = sourceClusterID != 0
         }
-        var (page, isLast): ([WireKeyValue], Bool) = ([], false)
+        var page: [WireKeyValue] = []
+        var isLast: Bool = false
         return { [client] () throws(CommandError) in
             while page.isEmpty, !isLast {
                 let response = try EndpointFlags.withClientErrors {
@@ -151,7 +160,8 @@ final class HistorySession {
                     request.limit = max(1, request.limit / 16)
                     continue
                 }
-                (page, isLast) = (response.kvs.reversed(), response.kvs.count < request.limit)
+                page = response.kvs.reversed()
+                isLast = response.kvs.count < request.limit
                 request.key = Bytes((page.first?.key.array ?? []) + [0])
                 let bytes = page.reduce(1) { $0 + $1.key.count + $1.value.count }
                 request.limit = max(
@@ -292,9 +302,8 @@ final class HistorySession {
             "martlet: the cluster's clock is \(Units.duration(seconds: Double(abs(skew)))) "
                 + "\(skew > 0 ? "ahead of" : "behind") this machine's")
         if live.labeled == 0 { live.labeled = max(1, live.earliest) }
-        (live.earliest, live.latest) = (
-            min(live.earliest, shifted.earliest), max(live.latest, shifted.latest)
-        )
+        live.earliest = min(live.earliest, shifted.earliest)
+        live.latest = max(live.latest, shifted.latest)
     }
 
     /// Refuses a time that a clock jump or skew makes ambiguous in the cluster; a backup may not record the jump.

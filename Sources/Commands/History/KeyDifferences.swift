@@ -19,7 +19,9 @@ struct KeyDifference {
     /// Returns nil if value and lease are both unchanged.
     init?(key: Bytes, earlier: WireKeyValue?, later: WireKeyValue?) {
         guard earlier?.value != later?.value || earlier?.lease != later?.lease else { return nil }
-        (self.key, self.earlier, self.later) = (key, earlier, later)
+        self.key = key
+        self.earlier = earlier
+        self.later = later
         object = (earlier ?? later).flatMap { KubernetesObject($0.value) }
     }
 
@@ -33,9 +35,11 @@ struct KeyDifference {
         planner: UndoPlanner? = nil,
         _ body: (KeyDifference) throws(CommandError) -> Void
     ) throws(CommandError) {
-        var (left, right) = (try earlier(), try later())
+        var left = try earlier()
+        var right = try later()
         while let key = [left?.key, right?.key].compactMap({ $0 }).min() {
-            let (old, new) = (left?.key == key ? left : nil, right?.key == key ? right : nil)
+            let old = left?.key == key ? left : nil
+            let new = right?.key == key ? right : nil
             if old != nil { left = try earlier() }
             if new != nil { right = try later() }
             guard let difference = KeyDifference(key: key, earlier: old, later: new) else {

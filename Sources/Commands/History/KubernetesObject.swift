@@ -87,7 +87,8 @@ struct KubernetesObject: Equatable {
     private mutating func read(_ json: JSONValue) {
         let metadata = json["metadata"]
         kind = json["kind"]?.text ?? ""
-        (namespace, name) = (metadata?["namespace"]?.text ?? "", metadata?["name"]?.text ?? "")
+        namespace = metadata?["namespace"]?.text ?? ""
+        name = metadata?["name"]?.text ?? ""
         uid = metadata?["uid"]?.text ?? ""
         owners = metadata?["ownerReferences"]?.elements.compactMap { $0["uid"]?.text } ?? []
         isTerminating = metadata?["deletionTimestamp"]?.text != nil
@@ -107,14 +108,17 @@ struct KubernetesObject: Equatable {
         kind = try Fields(envelope.all(1).last).text(2)
         let object = try Fields(envelope.all(2).last)
         let metadata = try Fields(object.all(1).last)
-        (name, namespace, uid) = (metadata.text(1), metadata.text(3), metadata.text(5))
+        name = metadata.text(1)
+        namespace = metadata.text(3)
+        uid = metadata.text(5)
         isTerminating = !metadata.all(9).isEmpty
         owners = try metadata.all(13).map { (owner) throws(WireError) in try Fields(owner).text(4) }
         finalizers = metadata.texts(14)
         if kind == "Namespace" { finalizers += try Fields(object.all(2).last).texts(1) }
         if kind == "PersistentVolume" {
             let spec = try Fields(object.all(2).last)
-            (claim, reclaimPolicy) = (try Fields(spec.all(4).last).text(4), spec.text(5))
+            claim = try Fields(spec.all(4).last).text(4)
+            reclaimPolicy = spec.text(5)
         }
     }
 

@@ -68,7 +68,8 @@ final class OwnerProtection {
         throws(CommandError)
     {
         heldCount += 1
-        let (omitted, needed) = (Fact.omitted(heldCount), Fact.needed(present.uid))
+        let omitted = Fact.omitted(heldCount)
+        let needed = Fact.needed(present.uid)
         let isRemoval = present.uid != past?.uid
         try add((past?.owners ?? []).map(Fact.lost), imply: [omitted])
         if isRemoval { try add([needed] + present.owners.map(Fact.kept), imply: [omitted]) }

@@ -165,7 +165,8 @@ struct UndoCommand {
         let planner = try UndoPlanner(options, leases: nil, report: report)
         try planner.addRemainder(of: source, client: client)
         let plan = try planner.finish()
-        (plan.header.clusterID, plan.header.label) = (source.header.clusterID, source.header.label)
+        plan.header.clusterID = source.header.clusterID
+        plan.header.label = source.header.label
         plan.header.skippedCount = source.header.skippedCount
         plan.header.earlierReversal = source.header.earlierReversal
         try conclude(plan) { () throws(CommandError) in
@@ -212,9 +213,8 @@ struct UndoCommand {
 
     private func execute(_ plan: UndoPlan, _ client: ClusterClient) throws(CommandError) {
         let arguments = plan.path.shellWord + flags.repeated(EndpointFlags.repeatable)
-        let (resumption, reversal) = (
-            "martlet undo --resume \(arguments)", "martlet undo --reverse \(arguments)"
-        )
+        let resumption = "martlet undo --resume \(arguments)"
+        let reversal = "martlet undo --reverse \(arguments)"
         report.file = (plan.path, resumption, reversal)
         report.say("If this is interrupted, continue with: \(resumption)")
         let isPartial = !plan.header.earlierReversal.isEmpty

@@ -24,7 +24,9 @@ final class UndoExecution {
     private var unwritten: [(step: UndoStep, reason: UndoProtection?)] = []
 
     init(_ plan: UndoPlan, client: ClusterClient, report: UndoReport) {
-        (self.plan, self.client, self.report) = (plan, client, report)
+        self.plan = plan
+        self.client = client
+        self.report = report
         label = UndoLabel.with { $0.text = Bytes(Array(plan.header.label.utf8.prefix(256))) }
             .encoded()
     }
@@ -48,14 +50,16 @@ final class UndoExecution {
         let isRepeated = header.sentCount > header.doneCount
         if !isRepeated {
             // If the cluster cannot be reached, this fails before anything is in doubt.
-            let probe = RangeRequest.with { ($0.key, $0.countOnly) = (steps[0].key, true) }
+            let probe = RangeRequest.with {
+                $0.key = steps[0].key
+                $0.countOnly = true
+            }
             pending.sentRevision =
                 (try client.call(.range, probe) as ReceivedHeaderResponse).header.revision
             pending.sentCount = plan.header.doneCount
         }
-        (plan.header.sentCount, plan.header.sentRevision) = (
-            pending.sentCount, pending.sentRevision
-        )
+        plan.header.sentCount = pending.sentCount
+        plan.header.sentRevision = pending.sentRevision
         try plan.commit(pending) { () throws(CommandError) in
             for step in steps where isRepeated { try plan.removeUnwritten(step) }
         }
@@ -119,8 +123,12 @@ final class UndoExecution {
     private func attribute(_ steps: [UndoStep]) throws(CommandError) {
         let revision = plan.header.sentRevision
         let requests = steps.map { step in
-            RangeRequest.with { ($0.key, $0.revision, $0.keysOnly) = (step.key, revision, true) }
-                .encoded()
+            RangeRequest.with {
+                $0.key = step.key
+                $0.revision = revision
+                $0.keysOnly = true
+            }
+            .encoded()
         }
         let results = try EndpointFlags.withClientErrors {
             () throws(ClientError) -> [Result<ReceivedRangeResponse, ClientError>] in
@@ -142,14 +150,20 @@ final class UndoExecution {
         let txn = TxnRequest.with {
             $0.compare = [
                 .with {
-                    ($0.key, $0.target, $0.operand) = (step.key, .mod, .modRevision(step.expected))
+                    $0.key = step.key
+                    $0.target = .mod
+                    $0.operand = .modRevision(step.expected)
                 }
             ]
             $0.success = [
                 step.isDeletion
                     ? .deleteRange(.with { $0.key = step.key })
                     : .put(
-                        .with { ($0.key, $0.value, $0.lease) = (step.key, step.value, step.lease) })
+                        .with {
+                            $0.key = step.key
+                            $0.value = step.value
+                            $0.lease = step.lease
+                        })
             ]
             $0.failure = [.range(.with { $0.key = step.key })]
         }

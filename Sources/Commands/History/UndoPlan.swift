@@ -101,7 +101,8 @@ final class UndoPlan {
 
     /// Ranks the steps, and moves the plan to a named file that only this user can read.
     func save() throws(CommandError) {
-        (insertStep, insertOwner) = (nil, nil)
+        insertStep = nil
+        insertOwner = nil
         try storing { () throws(StorageError) in
             for rank in 1...Self.ownerDepthMax {
                 try connection.execute(
@@ -215,7 +216,8 @@ final class UndoPlan {
                 try takeBatch(countMax: countMax, bytesMax: bytesMax)
             }
             guard steps.isEmpty else { return steps }
-            (header.rank, header.number) = (header.rank + 1, 0)
+            header.rank = header.rank + 1
+            header.number = 0
         }
         return []
     }
@@ -229,12 +231,14 @@ final class UndoPlan {
         )
         rows.bind(1, header.rank)
         rows.bind(2, header.number)
-        var (steps, bytes): ([UndoStep], Int) = ([], 0)
+        var steps: [UndoStep] = []
+        var bytes: Int = 0
         while steps.count < countMax, try rows.step(),
             steps.isEmpty || bytes + rows.count(1) <= bytesMax
         {
             steps.append(try decode(rows))
-            (bytes, header.number) = (bytes + rows.count(1), rows.integer(2))
+            bytes = bytes + rows.count(1)
+            header.number = rows.integer(2)
         }
         header.doneCount += Int64(steps.count)
         return steps

@@ -14,7 +14,9 @@ extension UndoPlanner {
     func addReversal(of source: UndoPlan, client: ClusterClient) throws(CommandError) {
         let header = source.header
         defer { source.header = header }
-        (source.header.rank, source.header.number, source.header.doneCount) = (0, 0, 0)
+        source.header.rank = 0
+        source.header.number = 0
+        source.header.doneCount = 0
         source.header.stepCount = header.sentCount
         var position: Int64 = 0
         try Self.forEachRemainingStep(of: source, client) { (step, now) throws(CommandError) in

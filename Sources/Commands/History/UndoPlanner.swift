@@ -31,22 +31,32 @@ final class UndoPlanner {
 
     /// - Parameter leases: if nil, expired leases are detected only during execution.
     init(_ options: Options, leases: LeaseCheck?, report: UndoReport) throws(CommandError) {
-        (self.options, self.leases, self.report) = (options, leases, report)
+        self.options = options
+        self.leases = leases
+        self.report = report
         plan = try UndoPlan()
         owners = try OwnerProtection()
-        (plan.header.detachesLeases, plan.header.isChecked) = (options.detachesLeases, true)
+        plan.header.detachesLeases = options.detachesLeases
+        plan.header.isChecked = true
     }
 
     /// Plans to restore one key to its earlier state.
     ///
     /// - Parameter obstacle: why the key has to be left alone, if the caller knows of a reason.
     func add(_ difference: KeyDifference, obstacle: UndoProtection? = nil) throws(CommandError) {
-        let (past, now) = (difference.earlier, difference.later)
+        let past = difference.earlier
+        let now = difference.later
         guard now == nil || !options.isDeletedOnly else { return }
         var step = UndoStep(
             key: difference.key, expected: now?.modRevision ?? 0, isDeletion: past == nil)
-        if let past { (step.value, step.lease) = (past.value, past.lease) }
-        if let now { (step.previousValue, step.previousLease) = (now.value, now.lease) }
+        if let past {
+            step.value = past.value
+            step.lease = past.lease
+        }
+        if let now {
+            step.previousValue = now.value
+            step.previousLease = now.lease
+        }
         let hasLostLease = try leases?.exists(step.lease) == false
         if hasLostLease {
             step.lease = 0

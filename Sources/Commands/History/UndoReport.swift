@@ -132,7 +132,8 @@ final class UndoReport {
     ///
     /// - Parameter error: why the exit status is not 0.
     func finish(_ header: UndoHeader, error: CommandError?) throws(CommandError) {
-        let (written, reason) = (header.written, error?.description)
+        let written = header.written
+        let reason = error?.description
         let earlier = header.earlierReversal.isEmpty ? nil : header.earlierReversal
         try output.finish([
             ("prefix", JSON(scope?.prefix)), ("from_revision", JSON(scope?.from)),

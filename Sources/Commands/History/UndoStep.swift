@@ -30,7 +30,13 @@ struct UndoStep: FieldMessage {
 
     /// The key after the step; nil if it does not exist then.
     var result: WireKeyValue? {
-        isDeletion ? nil : WireKeyValue.with { ($0.key, $0.value, $0.lease) = (key, value, lease) }
+        isDeletion
+            ? nil
+            : WireKeyValue.with {
+                $0.key = key
+                $0.value = value
+                $0.lease = lease
+            }
     }
 
     /// The key before the step; nil if it did not exist.
@@ -38,7 +44,9 @@ struct UndoStep: FieldMessage {
         expected == 0
             ? nil
             : WireKeyValue.with {
-                ($0.key, $0.value, $0.lease) = (key, previousValue, previousLease)
+                $0.key = key
+                $0.value = previousValue
+                $0.lease = previousLease
             }
     }
 

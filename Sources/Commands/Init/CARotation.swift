@@ -48,15 +48,20 @@ struct CARotation {
         guard let step = Step(name: String(name.trimmed)), step != .finish else {
             throw .corrupt(file: "\(path)/step", reason: "it names no step")
         }
-        (self.folder, self.path, self.step) = (folder, path, step)
+        self.folder = folder
+        self.path = path
+        self.step = step
         old = try ClusterCA(certificateFile: "\(path)/old.pem", keyFile: "\(path)/old.key")
         new = try ClusterCA(certificateFile: "\(path)/new.pem", keyFile: "\(path)/new.key")
     }
 
     /// Creates the new CA, and records the first step.
     init(beginningIn folder: ClusterFolder, days: Int) throws(CommandError) {
-        (self.folder, path, step) = (folder, "\(folder.path)/ca/rotation", .trust)
-        (old, new) = (try folder.ca(), try ClusterCA(days: days))
+        self.folder = folder
+        path = "\(folder.path)/ca/rotation"
+        step = .trust
+        old = try folder.ca()
+        new = try ClusterCA(days: days)
         try folder.createFolder(
             path, mode: 0o700,
             [

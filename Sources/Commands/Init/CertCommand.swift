@@ -39,7 +39,8 @@ enum CertCommand {
             : try refusingOnError { try Certificate.first(in: folder.caFile) }
         var rows = [["NAME", "KIND", "EXPIRES", "STATE", "HOSTS"]]
         let format = try OutputFormat(flags)
-        var (due, objects) = ([String](), [JSON]())
+        var due = [String]()
+        var objects = [JSON]()
         for holder in [nil] + holders.map(Optional.some) {
             let start = [holder?.name ?? ClusterFolder.caName, holder?.stem ?? "CA"]
             func addObject(_ certificate: Certificate?, state: String) {
@@ -52,7 +53,8 @@ enum CertCommand {
                     ]))
             }
             do throws(TransportError) {
-                var (certificate, fault) = (ca, String?.none)
+                var certificate = ca
+                var fault = String?.none
                 if let holder {
                     certificate = try Certificate.first(in: folder.certificateFile(of: holder))
                     let key = try PrivateKey(in: folder.keyFile(of: holder))
@@ -110,7 +112,8 @@ enum CertCommand {
 
     private static func renewSome(_ flags: CommandFlags) throws(CommandError) {
         let folder = try ClusterFolder(locking: flags.text("dir"))
-        let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
+        let hosts = try InitCommand.hosts(flags)
+        let days = try InitCommand.days(flags)
         var ca = try folder.ca()
         var holders = try folder.holders()
         if let unknown = flags.files.first(where: { name in !holders.contains { $0.name == name } })
@@ -161,7 +164,8 @@ enum CertCommand {
     private static func addOneMember(_ flags: CommandFlags) throws(CommandError) {
         let folder = try ClusterFolder(locking: flags.text("dir"))
         let member = try MemberPlan(flags.files[0])
-        let (hosts, days) = (try InitCommand.hosts(flags), try InitCommand.days(flags))
+        let hosts = try InitCommand.hosts(flags)
+        let days = try InitCommand.days(flags)
         let ca = try validCA(of: folder)
         let holders = try folder.holders().filter { $0.member != nil }
         let known = holders.compactMap(\.member)

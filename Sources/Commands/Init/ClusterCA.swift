@@ -20,7 +20,8 @@ struct ClusterCA {
         let key = try refusingOnError { try PrivateKey() }
         // The name is random because OpenSSL may pick the wrong one of two CAs with the same subject.
         let name = "martlet-ca-\(String(UInt32.random(in: 1 << 28 ... .max), radix: 16))"
-        (self.key, certificate) = (key, try Self.selfSigned(name, key, days: days))
+        self.key = key
+        certificate = try Self.selfSigned(name, key, days: days)
     }
 
     /// Reads a CA, whether or not it has expired.
@@ -30,7 +31,8 @@ struct ClusterCA {
         guard let own = all.first(where: { $0.belongs(to: key) }) else {
             throw .refused("\(keyFile) is not the key of \(certificateFile): nothing was changed")
         }
-        (self.key, certificate) = (key, own)
+        self.key = key
+        certificate = own
     }
 
     /// The contents of a ca.pem: this CA, plus any other CAs in `files`, which exist during a CA rotation.

@@ -100,7 +100,8 @@ struct ClusterFolder {
         try checkExists()
         let names = try refusingOnError { try disk.list(path) }
             .filter { !$0.hasPrefix(".") }.sorted { ($0.count, $0) < ($1.count, $1) }
-        var (members, clients) = ([Holder](), [Holder]())
+        var members = [Holder]()
+        var clients = [Holder]()
         for name in names {
             func has(_ files: String...) -> Bool {
                 files.contains { InputFile.isFile("\(path)/\(name)/\($0)") }

@@ -53,7 +53,9 @@ struct MemberPlan: Equatable {
         guard let client = url("ETCD_ADVERTISE_CLIENT_URLS"),
             let peer = url("ETCD_INITIAL_ADVERTISE_PEER_URLS")
         else { return nil }
-        (self.name, self.client, self.peer) = (name, client, peer)
+        self.name = name
+        self.client = client
+        self.peer = peer
         metricsPort = url("ETCD_LISTEN_METRICS_URLS")?.port
     }
 

@@ -48,9 +48,8 @@ enum RotateCACommand {
         guard flags.files.count == 1, let step = Step(name: word) else {
             throw .usage("STEP must be trust, issue, retire or finish")
         }
-        let (days, replacesKeys) = (
-            try InitCommand.days(flags), try flags.boolean("new-client-keys")
-        )
+        let days = try InitCommand.days(flags)
+        let replacesKeys = try flags.boolean("new-client-keys")
         let next = rotation?.step.next ?? .trust
         if step == .finish, rotation == nil, try !folder.retiredCAs().isEmpty {
             try checkReady(for: step, RotationGate(folder: folder, rotation: nil), flags)

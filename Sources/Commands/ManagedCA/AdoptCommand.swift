@@ -127,7 +127,8 @@ enum AdoptCommand {
             throw .refused(
                 "finish the rotation first: martlet cert rotate-ca --dir \(folder.path.shellWord)")
         }
-        let (ca, holders) = (try folder.ca(), try folder.holders())
+        let ca = try folder.ca()
+        let holders = try folder.holders()
         let endpoints = try EndpointFlags(
             administratorOf: folder, endpoints: flags.text("endpoints"))
         let survey = poll(endpoints)
@@ -149,17 +150,20 @@ enum AdoptCommand {
             if holder.member == nil {
                 record.clients.append(
                     .with {
-                        ($0.name, $0.pin, $0.issuer) = (
-                            holder.commonName, certificate.pin, ca.certificate.pin
-                        )
+                        $0.name = holder.commonName
+                        $0.pin = certificate.pin
+                        $0.issuer = ca.certificate.pin
                         $0.stored = $0.issuer
-                        ($0.expires, $0.lifetimeSeconds) = (
-                            certificate.notAfter, ManagedCA.lifetimeSeconds
-                        )
+                        $0.expires = certificate.notAfter
+                        $0.lifetimeSeconds = ManagedCA.lifetimeSeconds
                     })
             } else if let member = survey.members.first(where: { $0.name == holder.name }) {
                 try checkKey(of: member, is: certificate.pin, endpoints)
-                record.hosts.append(.with { ($0.name, $0.pin) = (holder.name, certificate.pin) })
+                record.hosts.append(
+                    .with {
+                        $0.name = holder.name
+                        $0.pin = certificate.pin
+                    })
             }
         }
         if let stray = survey.members.first(where: { member in
@@ -169,7 +173,10 @@ enum AdoptCommand {
                 RowText.line("\(folder.path) has no folder for the member \(stray.name)"))
         }
         let client = CAClient(endpoints)
-        record = try client.call(.seed) { ($0.record, $0.privateKey) = (record, ca.key.pem) }.record
+        record = try client.call(.seed) {
+            $0.record = record
+            $0.privateKey = ca.key.pem
+        }.record
         while let host = record.hosts.first(where: { $0.holds.isEmpty }) {
             guard MonotonicClock.nanoseconds < deadline else {
                 throw .refused(

@@ -37,9 +37,9 @@ enum ApplicationCommands {
         run: issueOne)
 
     private static func issueOne(_ flags: CommandFlags) throws(CommandError) {
-        let (name, prefix, folder) = (
-            flags.files[0], flags.text("prefix"), ClusterFolder(flags.text("out"))
-        )
+        let name = flags.files[0]
+        let prefix = flags.text("prefix")
+        let folder = ClusterFolder(flags.text("out"))
         let seconds = try flags.seconds("ttl", in: 60...10 * ManagedCA.lifetimeSeconds)
         guard !folder.path.isEmpty else { throw .usage("usage: martlet ca issue NAME --out DIR") }
         guard !flags.isGiven("prefix") || !prefix.isEmpty else { throw .usage("--prefix is empty") }
@@ -53,9 +53,10 @@ enum ApplicationCommands {
         let key = try refusingOnError { try PrivateKey() }
         let proof = Bytes(try refusingOnError { try key.signingRequest() })
         let response = try CAClient(flags).call(.issue) {
-            ($0.name, $0.seconds, $0.signingRequest, $0.prefix) = (
-                name, seconds, proof, Bytes(prefix)
-            )
+            $0.name = name
+            $0.seconds = seconds
+            $0.signingRequest = proof
+            $0.prefix = Bytes(prefix)
         }
         try folder.createFolder(
             folder.path, mode: 0o755,
@@ -123,9 +124,9 @@ enum ApplicationCommands {
     {
         let folder = ClusterFolder(flags.files[0])
         var tls = ClientTLS()
-        (tls.trustedCAFile, tls.certificateFile, tls.keyFile) = (
-            "\(folder.path)/ca.pem", "\(folder.path)/client.pem", "\(folder.path)/client.key"
-        )
+        tls.trustedCAFile = "\(folder.path)/ca.pem"
+        tls.certificateFile = "\(folder.path)/client.pem"
+        tls.keyFile = "\(folder.path)/client.key"
         let old = try refusingOnError { try Certificate.first(in: tls.certificateFile) }
         let key = try refusingOnError { try PrivateKey(in: tls.keyFile) }
         let name = RowText.line(old.commonName)
@@ -139,7 +140,8 @@ enum ApplicationCommands {
         guard access(folder.path, W_OK) == 0 else {
             throw .refused("cannot write to \(folder.path): \(String(cString: strerror(errno)))")
         }
-        let (file, variable) = ("\(folder.path)/env", "ETCDCTL_ENDPOINTS")
+        let file = "\(folder.path)/env"
+        let variable = "ETCDCTL_ENDPOINTS"
         let text =
             InputFile.isFile(file)
             ? try refusingOnError { try EnvironmentFile.read(file).text } : ""
@@ -150,9 +152,9 @@ enum ApplicationCommands {
                 tls, endpoints: flags.isGiven("endpoints") ? flags.text("endpoints") : listed))
         let issuer = readableCertificates(in: tls.trustedCAFile).first(where: old.isSigned)
         let response = try client.call(.renew) {
-            ($0.name, $0.signingRequest, $0.client.stored) = (
-                old.commonName, proof, issuer?.pin ?? ""
-            )
+            $0.name = old.commonName
+            $0.signingRequest = proof
+            $0.client.stored = issuer?.pin ?? ""
         }
         guard let new = Certificate.all(pem: response.certificate).first, new.belongs(to: key),
             new.notBefore <= WallClock.secondsSince1970, new.notAfter > WallClock.secondsSince1970

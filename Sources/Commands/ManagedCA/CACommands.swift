@@ -24,8 +24,10 @@ enum CACommands {
         run: show)
 
     private static func show(_ flags: CommandFlags) throws(CommandError) {
-        let (format, response) = (try OutputFormat(flags), try CAClient(flags).call(.read))
-        let (record, members) = (response.record, response.members.map(\.hostName))
+        let format = try OutputFormat(flags)
+        let response = try CAClient(flags).call(.read)
+        let record = response.record
+        let members = response.members.map(\.hostName)
         let hosts = record.hosts.map {
             [$0.name, members.contains($0.name) ? "member" : "admitted", $0.pin, $0.issuer, ""]
         }
@@ -97,7 +99,8 @@ enum CACommands {
         run: rotateCA)
 
     private static func rotateCA(_ flags: CommandFlags) throws(CommandError) {
-        let (client, deadline) = (try CAClient(flags), try flags.deadline(after: "wait"))
+        let client = try CAClient(flags)
+        let deadline = try flags.deadline(after: "wait")
         let isConfirmed = try flags.boolean("clients-updated")
         let before = try client.call(.read).record
         guard !isConfirmed || before.phase != .steady else {

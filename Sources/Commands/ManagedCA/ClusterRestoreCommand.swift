@@ -59,12 +59,14 @@ enum ClusterRestoreCommand {
                 "usage: martlet cluster restore --from s3://BUCKET/PREFIX, with --replace if the old cluster is gone, "
                     + "or --copy for a rehearsal; see --help")
         }
-        let (host, deadline) = (try ManagedHost(flags), try flags.deadline(after: "wait"))
+        let host = try ManagedHost(flags)
+        let deadline = try flags.deadline(after: "wait")
         let marker = "\(host.folder.path)/\(markerName)"
         let request =
             "\(replaces) \(flags.text("from")) \(flags.text("to")) \(flags.text("timeline"))"
         let isRepeated = InputFile.isFile(marker) && ProcessStatistics.text(of: marker) == request
-        let (isManaged, hasRecord) = (try host.isManaged(), try !host.folder.record().isEmpty)
+        let isManaged = try host.isManaged()
+        let hasRecord = try !host.folder.record().isEmpty
         guard isRepeated || !isManaged && !hasRecord else {
             throw .refused(
                 "this host has the files of a member. Use a fresh host, or stop the member and move "
@@ -181,13 +183,16 @@ enum ClusterRestoreCommand {
     private static func inheritance(from lost: LostCluster, replaces: Bool) throws(CommandError)
         -> (ConfigRecord, BackupSecrets)
     {
-        var (config, secrets) = (lost.record.config, BackupSecrets.empty)
-        (config.backup, config.inherited) = (.empty, .empty)
+        var config = lost.record.config
+        var secrets = BackupSecrets.empty
+        config.backup = .empty
+        config.inherited = .empty
         let keys = try RecoveryKey.all(in: lost.heir.keys, from: "the recovery record").adding(
             lost.contents.store.keys)
         config.backup.key = keys[0].recipient
         guard replaces else { return (config, secrets) }
-        (secrets.keys, config.backup.values) = (keys.text, lost.record.config.backup.values)
+        secrets.keys = keys.text
+        config.backup.values = lost.record.config.backup.values
         if lost.heir.timeline != lost.record.timeline {
             config.ancestors = lost.heir.config.ancestors + [lost.heir.timeline.idText]
             config.ancestors.removeAll { $0 == lost.record.timeline.idText }
@@ -208,9 +213,8 @@ enum ClusterRestoreCommand {
         }),
             let credentials = try BucketCredentials(access)
         {
-            (secrets.credentials, config.backup.credentials) = (
-                [credentials.text], BucketCredentials.id(of: credentials.text)
-            )
+            secrets.credentials = [credentials.text]
+            config.backup.credentials = BucketCredentials.id(of: credentials.text)
             Console.printLine("The members will store this shell's access key for the bucket.")
         }
         return (config, secrets)
@@ -223,8 +227,14 @@ enum ClusterRestoreCommand {
         var record = lost.ca
         try folder.add(keys: lost.caKeys, among: record.authorities.map(\.pin))
         let pin = try folder.key(of: .member).publicKey.pin
-        (record.timeline, record.generation) = (0, record.generation + 1)
-        record.hosts = [.with { ($0.name, $0.pin) = (plan.name, pin) }]
+        record.timeline = 0
+        record.generation = record.generation + 1
+        record.hosts = [
+            .with {
+                $0.name = plan.name
+                $0.pin = pin
+            }
+        ]
         try folder.follow(record)
     }
 

@@ -34,7 +34,8 @@ enum CreateCommand {
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
-        let (host, deadline) = (try ManagedHost(flags), try flags.deadline(after: "wait"))
+        let host = try ManagedHost(flags)
+        let deadline = try flags.deadline(after: "wait")
         if try host.isManaged() { try host.checkUnchanged(flags) } else { try convert(host, flags) }
         try finishMove(on: host)
         guard try host.start() else {
@@ -154,12 +155,18 @@ enum CreateCommand {
         if record.isEmpty {
             let ca = try ManagedCA()
             try folder.add(keys: ca.key.pem, among: [ca.authority.pin])
-            (record.authorities, record.generation) = ([ca.authority], 1)
+            record.authorities = [ca.authority]
+            record.generation = 1
         }
         let pin = try folder.key(of: .member).publicKey.pin
         // Timeline 0 says that this member has not served yet.
         record.timeline = 0
-        record.hosts = [.with { ($0.name, $0.pin) = (plan.name, pin) }]
+        record.hosts = [
+            .with {
+                $0.name = plan.name
+                $0.pin = pin
+            }
+        ]
         try folder.follow(record)
         return record.authorities[0].pin
     }
@@ -170,7 +177,9 @@ enum CreateCommand {
     private static func isMovable(
         _ path: String, _ configuration: Configuration, on host: ManagedHost
     ) -> Bool {
-        var (own, parent, target) = (stat(), stat(), stat())
+        var own = stat()
+        var parent = stat()
+        var target = stat()
         guard path == "\(host.state)/default", configuration.walDirectory.isEmpty,
             lstat(path, &own) == 0,
             stat(host.state, &parent) == 0, own.st_mode & S_IFMT == S_IFDIR
@@ -187,7 +196,8 @@ enum CreateCommand {
     /// Moves the node's store to where the settings expect it, if that has not happened yet.
     private static func finishMove(on host: ManagedHost) throws(CommandError) {
         let (member, configuration) = try host.member()
-        let (path, old) = (member.path(configuration.dataDirectory), "\(host.state)/default")
+        let path = member.path(configuration.dataDirectory)
+        let old = "\(host.state)/default"
         guard try !StoppedStore.exists(in: path) else { return }
         // A member that has served has a copy of the record with a timeline. It must not get an older store.
         guard path == host.dataDirectory, try StoppedStore.exists(in: old),

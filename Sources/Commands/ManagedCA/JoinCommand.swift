@@ -38,7 +38,8 @@ enum JoinCommand {
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
         let presenter = try TokenPresenter(flags)
-        let (host, deadline) = (try ManagedHost(flags), try flags.deadline(after: "wait"))
+        let host = try ManagedHost(flags)
+        let deadline = try flags.deadline(after: "wait")
         if try host.isManaged(), try isAdmitted(host, presenter) {
             try host.checkUnchanged(flags)
             Console.printLine("This host has been admitted already.")
@@ -103,7 +104,8 @@ enum JoinCommand {
         try host.checkPorts(of: plan, besides: configuration)
         let response = try presenter.present(
             plan, key: try host.folder.key(of: .member), replacing: flags.text("replace"))
-        let (record, members) = (response.outcome.record, response.outcome.members)
+        let record = response.outcome.record
+        let members = response.outcome.members
         let urls = members.flatMap(\.peerURLs).compactMap(EndpointURL.init(valid:)) + [plan.peer]
         let seeds = Set(urls.map { String($0.description.trimmingPrefix("https://")) }).sorted()
         let settings = try host.settings(

@@ -45,7 +45,12 @@ struct LocalStore {
         let client = ClusterClient(EndpointFlags(local: member), awaitsRecovery: false)
         do throws(CommandError) {
             let keys: ReceivedRangeResponse = try client.call(
-                .range, RangeRequest.with { ($0.key, $0.rangeEnd, $0.countOnly) = ([0], [0], true) }
+                .range,
+                RangeRequest.with {
+                    $0.key = [0]
+                    $0.rangeEnd = [0]
+                    $0.countOnly = true
+                }
             )
             let list: BootstrapResponse = try client.call(.memberList, MemberListRequest.empty)
             return (keys.count > 0, list.members.count)

@@ -41,7 +41,8 @@ struct LostCluster {
             text = parent.isEmpty ? "." : parent
             contents = try source.contents(of: text)
         }
-        (place, self.contents) = (text, contents)
+        place = text
+        self.contents = contents
         (record, heir) = try Self.records(
             for: state, in: contents, isNamed: flags.isGiven("timeline"))
     }
@@ -133,7 +134,8 @@ struct LostCluster {
             return
                 "Restoring revision \(backup.revision) from the scheduled backup of \(age(backup.second))."
         case .archived(_, let target):
-            let (chain, isNewest) = (target.chain, target.revision == target.chain.end?.revision)
+            let chain = target.chain
+            let isNewest = target.revision == target.chain.end?.revision
             let last = chain.end.flatMap { $0.second > 0 ? $0.second : nil } ?? chain.latestSecond
             return
                 "Restoring revision \(target.revision) of timeline \(chain.name.timeline.idText). "

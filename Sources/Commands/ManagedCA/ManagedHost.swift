@@ -143,9 +143,8 @@ struct ManagedHost {
         let files = Configuration.managedFiles.map { (flag: $0.0, value: "\(folder.path)/\($0.1)") }
         for (flag, value) in changes + files + [("martlet-ca-dir", folder.path)] {
             let isPlain = value.allSatisfy { $0.isLetter || $0.isNumber || "/:,-_.".contains($0) }
-            let (variable, word) = (
-                Flag.variable(flag), isPlain ? value : EnvironmentFile.quoted(value)
-            )
+            let variable = Flag.variable(flag)
+            let word = isPlain ? value : EnvironmentFile.quoted(value)
             guard EnvironmentFile.variables(in: text)[variable] != nil else {
                 text += "\(text.hasSuffix("\n") ? "" : "\n")\(variable)=\(word)\n"
                 continue
@@ -155,7 +154,8 @@ struct ManagedHost {
             }
             text = changed
         }
-        let (own, others) = (EnvironmentFile.variables(in: text), try overriding())
+        let own = EnvironmentFile.variables(in: text)
+        let others = try overriding()
         let free = (Configuration.inheritedFlags + ["martlet-backup-dir", "listen-metrics-urls"])
             .map(Flag.variable)
         let conflicts = others.filter { name, value in

@@ -22,14 +22,15 @@ struct MemberStart {
 
     init(_ host: ManagedHost) throws(CommandError) {
         let (member, configuration) = try host.member()
-        (self.host, self.configuration, endpoints) = (
-            host, configuration, EndpointFlags(local: member)
-        )
+        self.host = host
+        self.configuration = configuration
+        endpoints = EndpointFlags(local: member)
     }
 
     /// Returns the cluster's state once the member has served a request through the leader.
     func wait(until deadline: UInt64) throws(CommandError) -> Diagnosis {
-        var (last, reachedAt) = ("", MonotonicClock.nanoseconds)
+        var last = ""
+        var reachedAt = MonotonicClock.nanoseconds
         while true {
             let survey = Survey(
                 attempts: ClusterPoll(endpoints).run(

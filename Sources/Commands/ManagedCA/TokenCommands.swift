@@ -44,7 +44,9 @@ enum TokenCommands {
             (0..<JoinToken.secretBytes).map { _ in UInt8.random(in: .min ... .max) })
         let digest = JoinToken.digest(of: secret)
         let response = try client.call(.createToken) {
-            ($0.token.digest, $0.token.usesLeft, $0.seconds) = (digest, uses, seconds)
+            $0.token.digest = digest
+            $0.token.usesLeft = uses
+            $0.seconds = seconds
         }
         let token = JoinToken(secret: secret, pin: response.record.memberIssuer?.pin ?? "")
         let stored = response.record.tokens.first { $0.digest == digest } ?? .empty
@@ -91,7 +93,8 @@ enum TokenCommands {
         run: listAll)
 
     private static func listAll(_ flags: CommandFlags) throws(CommandError) {
-        let (format, record) = (try OutputFormat(flags), try CAClient(flags).call(.read).record)
+        let format = try OutputFormat(flags)
+        let record = try CAClient(flags).call(.read).record
         let tokens = record.tokens.filter { $0.expires > WallClock.secondsSince1970 }
         func users(_ token: CARecord.Token) -> [String] {
             record.hosts.filter { token.joiners.contains($0.pin) }.map(\.name)

@@ -78,13 +78,15 @@ struct TokenPresenter {
         -> JoinResponse
     {
         var request = JoinRequest.with {
-            ($0.secret, $0.name, $0.peerURL, $0.replaces) = (
-                token.secret, plan.name, plan.peer.description, name
-            )
+            $0.secret = token.secret
+            $0.name = plan.name
+            $0.peerURL = plan.peer.description
+            $0.replaces = name
         }
         request.signingRequest = Bytes(try refusingOnError { try key.signingRequest() })
         let deadline = MonotonicClock.nanoseconds + Self.retryNanoseconds
-        var (attempts, last) = (0, "")
+        var attempts = 0
+        var last = ""
         while true {
             let connection = try connect(from: attempts)
             request.clock = WallClock.secondsSince1970
@@ -109,7 +111,8 @@ struct TokenPresenter {
                 throw .refused("timed out: \(reason). See \"martlet status\" on a member")
             }
             if reason != last { Console.warn("martlet: waiting: \(reason)") }
-            (attempts, last) = (attempts + 1, reason)
+            attempts = attempts + 1
+            last = reason
             sleep(1)
         }
     }

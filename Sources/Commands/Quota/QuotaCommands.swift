@@ -90,7 +90,8 @@ enum QuotaCommands {
         if let refusal = rule.refusal { throw .usage(refusal) }
         var request = QuotaRequest.with {
             $0.action = rule.isExtended ? .setExtended : .set
-            ($0.rule, $0.accountsMax) = (rule, childrenShown)
+            $0.rule = rule
+            $0.accountsMax = childrenShown
         }
         var response = try client.call(request)
         guard response.refusal.isEmpty else { throw .refused(RowText.line(response.refusal)) }
@@ -146,7 +147,8 @@ enum QuotaCommands {
     }
 
     private static func remove(_ flags: CommandFlags) throws(CommandError) {
-        let (scope, client) = (try scope(flags), try QuotaClient(flags))
+        let scope = try scope(flags)
+        let client = try QuotaClient(flags)
         // Look first, because the removal may be sent twice and so cannot tell whether the rule existed.
         let rules = try client.call(.empty).usage.map(\.rule)
         guard rules.contains(where: scope.hasScope) else {
@@ -156,13 +158,18 @@ enum QuotaCommands {
                     + (rules.contains { $0.prefix == scope.prefix }
                         ? other : "see \"martlet quota list\""))
         }
-        _ = try client.call(.with { ($0.action, $0.rule) = (.remove, scope) })
+        _ = try client.call(
+            .with {
+                $0.action = .remove
+                $0.rule = scope
+            })
         Console.printLine("Removed the rule \(scope.scopeText)")
     }
 
     /// Reads the prefix; "PREFIX/*", as the commands print such a rule, implies --each-child.
     private static func scope(_ flags: CommandFlags) throws(CommandError) -> QuotaRule {
-        let (text, isPerChild) = (flags.files[0], try flags.boolean(eachChild.name))
+        let text = flags.files[0]
+        let isPerChild = try flags.boolean(eachChild.name)
         let hasStar = text.hasSuffix("/*")
         return .with {
             $0.prefix = Bytes(hasStar ? String(text.dropLast()) : text)

@@ -29,7 +29,10 @@ extension ScaleClient {
 
 extension PeerCommandClient: ScaleClient {
     func remove(_ member: MemberRow, among members: [MemberRow]) -> String {
-        let request = DeclareMembersRequest.with { ($0.count, $0.removedID) = (-1, member.id) }
+        let request = DeclareMembersRequest.with {
+            $0.count = -1
+            $0.removedID = member.id
+        }
         // With authentication on, only the leader accepts this request, so try every remaining member.
         let urls = members.filter { $0.id != member.id }.flatMap(\.peerURLs).compactMap(
             EndpointURL.init(valid:))

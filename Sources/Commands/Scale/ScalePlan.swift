@@ -29,12 +29,14 @@ struct ScalePlan {
         let rest = members.filter { !dead.contains($0) }
         let surplus = excess == 0 ? [] : surplusMembers(rest, keeping: count)
         let staying = rest.filter { !surplus.contains($0) }
-        let (voters, learners) = (staying.filter { !$0.isLearner }, staying.filter(\.isLearner))
+        let voters = staying.filter { !$0.isLearner }
+        let learners = staying.filter(\.isLearner)
         // Live learners and members yet to join are promoted, except for one that would make the voter count even.
         let candidates = learners.count { !down.contains($0.id) } + max(0, count - members.count)
         let promoted = max(0, candidates - ((voters.count + candidates).isMultiple(of: 2) ? 1 : 0))
         let working = voters.count { !down.contains($0.id) } + promoted
-        (self.dead, self.surplus) = (dead, surplus)
+        self.dead = dead
+        self.surplus = surplus
         stayingDown = staying.filter { down.contains($0.id) }
         tolerance = working - ((voters.count + promoted) / 2 + 1)
     }

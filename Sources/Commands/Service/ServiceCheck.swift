@@ -38,7 +38,9 @@ struct ServiceCheck {
     /// Nil unless the member is run by a systemd service.
     init?(_ member: LocalMember, _ configuration: Configuration) {
         guard let service = member.service else { return nil }
-        (user, unit, self.configuration) = (service.user, member.unit, configuration)
+        user = service.user
+        unit = member.unit
+        self.configuration = configuration
     }
 
     mutating func run() {

@@ -66,7 +66,8 @@ struct UnitCheck: Sendable {
 
     /// Why the member may stay down after a reboot.
     var bootProblem: RestartProblem? {
-        let (name, state) = (unit.name, unit.enablement)
+        let name = unit.name
+        let state = unit.enablement
         let isWanted = !(unit["WantedBy"] + unit["RequiredBy"]).isEmpty
         let fix = "run \"systemctl enable \(name)\""
         switch state {

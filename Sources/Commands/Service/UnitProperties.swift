@@ -27,7 +27,8 @@ struct UnitProperties: Sendable {
         let pairs = text.split(separator: "\n").map { String($0).splitOnce(at: "=") }
         let values = Dictionary(pairs.map { ($0.0, [$0.1 ?? ""]) }) { $0 + $1 }
         guard values["LoadState"] != nil else { return nil }
-        (self.name, self.values) = (name, values)
+        self.name = name
+        self.values = values
         enablement = String((Systemctl.output(["is-enabled", "--", name]) ?? "").trimmed)
         // Newer versions of systemd say yes for all units once any unit was enabled without a reload, as snapd does.
         // init.scope has no files, so its value tells that case apart.
@@ -43,7 +44,8 @@ struct UnitProperties: Sendable {
 
     /// Whether a file was changed or removed after systemd last loaded units, which it records as this marker's time.
     private static func hasChangedSinceLoad(_ path: String) -> Bool {
-        var (file, marker) = (stat(), stat())
+        var file = stat()
+        var marker = stat()
         guard stat(path, &file) == 0, stat("/run/systemd/systemd-units-load", &marker) == 0 else {
             return true
         }

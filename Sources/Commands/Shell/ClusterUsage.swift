@@ -39,9 +39,9 @@ struct ClusterUsage {
     private(set) var quotas = QuotaListing([])
 
     init(_ session: ShellSession) {
-        (endpoints, timeout, isLocal) = (
-            session.connection.endpoints, session.timeout, session.isLocal
-        )
+        endpoints = session.connection.endpoints
+        timeout = session.timeout
+        isLocal = session.isLocal
     }
 
     /// Polls the cluster, and keeps at most `lines` prefixes and `lines` clients.
@@ -64,7 +64,8 @@ struct ClusterUsage {
                 readings.prefix(endpoints.urls.count).compactMap(\.failure).joined(separator: "; "))
         }
         members = usable.first { !$0.members.isEmpty }?.members ?? members
-        (responded, status) = (usable.map(\.status.header.memberID), newest.status)
+        responded = usable.map(\.status.header.memberID)
+        status = newest.status
         clients = Array(Self.sum(usable.flatMap(\.clients)).prefix(lines))
         // Without a leader, or on a learner, the local state is all that can be shown.
         let readsLocally = isLocal || newest.status.leader == 0 || newest.members.isEmpty

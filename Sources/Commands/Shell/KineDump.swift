@@ -77,7 +77,8 @@ enum KineDump {
                 $0.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
             })
         else { throw .refused("\(name): \(String(cString: strerror(errno)))") }
-        let (store, dump) = (folder + "/store", folder + "/dump")
+        let store = folder + "/store"
+        let dump = folder + "/dump"
         for path in [folder, store, dump] { SignalCleanup.register(path) }
         defer {
             for path in [store, dump] { unlink(path) }

@@ -44,10 +44,12 @@ final class LineEditor {
             dlsym(library, name).map { unsafeBitCast($0, to: Function.self) }
         }
         guard library != nil else {
-            (readLine, addHistory) = (nil, nil)
+            readLine = nil
+            addHistory = nil
             return
         }
-        (readLine, addHistory) = (function("readline"), function("add_history"))
+        readLine = function("readline")
+        addHistory = function("add_history")
         // Makes libedit treat a multibyte character as one character.
         setlocale(LC_CTYPE, "")
         Self.words.withLock { $0.all = words }
@@ -96,7 +98,8 @@ final class LineEditor {
         guard clearsOnInterrupt else { return line(prompt).map(ShellInput.line) ?? .end }
         Self.wasInterrupted.store(false, ordering: .relaxed)
         // Without SA_RESTART, so that Ctrl-C interrupts the read.
-        var (action, original) = (sigaction(), sigaction())
+        var action = sigaction()
+        var original = sigaction()
         action.__sigaction_handler.sa_handler = { _ in
             LineEditor.wasInterrupted.store(true, ordering: .relaxed)
         }

@@ -29,7 +29,9 @@ struct RowText {
     private var text: [UInt8] = []
 
     init(_ format: RowFormat, width: Int? = nil, hidesBytes: Bool = false) {
-        (self.format, self.width, self.hidesBytes) = (format, width, hidesBytes)
+        self.format = format
+        self.width = width
+        self.hidesBytes = hidesBytes
     }
 
     mutating func add(_ part: QueryPart) {

@@ -122,7 +122,8 @@ private enum ScriptInput {
         var input = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
         guard blocking || poll(&input, 1, pauseMilliseconds) != 0 else { return .paused }
         // Unbuffered, because poll cannot see bytes in a user-space buffer.
-        var (bytes, byte) = ([UInt8](), UInt8(0))
+        var bytes = [UInt8]()
+        var byte = UInt8(0)
         while Glibc.read(STDIN_FILENO, &byte, 1) == 1 {
             guard byte != UInt8(ascii: "\n") else {
                 return .line(String(decoding: bytes, as: UTF8.self))

@@ -150,7 +150,8 @@ final class ShellSession {
         var text = RowText(format, width: width)
         text.add(
             QueryPart.with {
-                ($0.columns, $0.values) = (columns, rows.joined().map { .text(Bytes($0)) })
+                $0.columns = columns
+                $0.values = rows.joined().map { .text(Bytes($0)) }
             })
         _ = text.flush(isLast: true)
     }
@@ -231,7 +232,10 @@ final class ShellSession {
     }
 
     private func query(_ sql: String) throws(CommandError) {
-        let request = QueryRequest.with { ($0.sql, $0.isLocal) = (sql, isLocal) }
+        let request = QueryRequest.with {
+            $0.sql = sql
+            $0.isLocal = isLocal
+        }
         let hidesBytes = !ShellCommand.isDqlite && !sql.lowercased().contains("_bytes")
         var text = RowText(format, width: width, hidesBytes: hidesBytes)
         do throws(CommandError) {

@@ -101,7 +101,8 @@ enum TopCommand {
             var text = RowText(format)
             text.add(
                 QueryPart.with {
-                    ($0.columns, $0.values) = (table.columns, table.rows.flatMap { $0 })
+                    $0.columns = table.columns
+                    $0.values = table.rows.flatMap { $0 }
                 })
             _ = text.flush(isLast: true)
         }

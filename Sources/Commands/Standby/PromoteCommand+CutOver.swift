@@ -14,7 +14,8 @@ extension PromoteCommand {
     static func cutOver(_ client: StandbyClient, _ request: StandbyRequest, waitSecondsMax: Int64)
         throws(CommandError)
     {
-        var (record, waits) = (try client.run(request).record, [Int64]())
+        var record = try client.run(request).record
+        var waits = [Int64]()
         for warning in record.task.warnings { Console.warn("Warning: \(RowText.line(warning))") }
         while true {
             if record.relays, request.action == .check, record.task.refusal.isEmpty {
@@ -24,7 +25,8 @@ extension PromoteCommand {
             }
             if record.phase == .promoted { return report(record) }
             guard record.phase == .following else { throw record.wrongPhase }
-            let (reason, seconds) = (RowText.line(record.task.refusal), record.task.retrySeconds)
+            let reason = RowText.line(record.task.refusal)
+            let seconds = record.task.retrySeconds
             if record.relays, request.action == .prepare, reason.isEmpty || seconds > 0 {
                 return reportDryRun(record, reason)
             }

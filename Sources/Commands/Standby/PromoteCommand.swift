@@ -95,9 +95,8 @@ enum PromoteCommand {
         for warning in state.record.task.warnings {
             Console.warn("Warning: \(RowText.line(warning))")
         }
-        let (seconds, reason) = (
-            state.record.task.retrySeconds, RowText.line(state.record.task.refusal)
-        )
+        let seconds = state.record.task.retrySeconds
+        let reason = RowText.line(state.record.task.refusal)
         let advice = "If clients renew more often, set --renewal-interval; 1s if they never renew"
         if state.record.phase == .following, request.action == .prepare,
             reason.isEmpty || seconds > 0
@@ -125,7 +124,8 @@ enum PromoteCommand {
             }
             Console.warn("Waiting \(seconds) s: \(reason).")
             sleep(UInt32(clamping: seconds))
-            (request.quietRevision, request.quietMilliseconds) = (state.record.task.revision, 0)
+            request.quietRevision = state.record.task.revision
+            request.quietMilliseconds = 0
             request.derivesQuietPeriod = false
             state = try client.run(request)
         }
@@ -187,7 +187,11 @@ enum PromoteCommand {
         }
         guard try !flags.boolean("dry-run") else { return }
         try client.confirm("If clients still use the source, a lock can have two holders. Promote?")
-        let result = try client.send(.with { ($0.action, $0.bump) = (.force, bump + missing) })
+        let result = try client.send(
+            .with {
+                $0.action = .force
+                $0.bump = bump + missing
+            })
         guard result.record.phase == .promoted else {
             throw result.record.phase == .copying
                 ? result.record.wrongPhase : .refused("not promoted: --bump-revision is too large")

@@ -11,7 +11,8 @@ struct RestorePlan {
 
     /// A replayed transaction has a condition that the client's request did not have.
     private static let requestMarginBytes: Int64 = 64 << 10
-    private static let (operationsMin, quotaBytesMin): (Int64, Int64) = (128, 2 << 30)
+    private static let operationsMin: Int64 = 128
+    private static let quotaBytesMin: Int64 = 2 << 30
 
     private let survey: Survey
     private let targets: [RollbackTarget]
@@ -20,9 +21,8 @@ struct RestorePlan {
 
     /// Throws unless all members can take part in a rollback.
     init(_ survey: Survey, epoch: UInt64) throws(CommandError) {
-        (self.survey, token) = (
-            survey, "rollback-\((survey.newest?.clusterID ?? 0).idText)-\(epoch)"
-        )
+        self.survey = survey
+        token = "rollback-\((survey.newest?.clusterID ?? 0).idText)-\(epoch)"
         targets = try zip(survey.members, try RelayCommands.states(in: survey)).map {
             (member, state) throws(CommandError) in
             guard let target = state.target else {

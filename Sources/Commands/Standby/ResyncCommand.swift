@@ -27,7 +27,8 @@ enum ResyncCommand {
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
-        let (client, replaces) = (try StandbyClient(flags), try flags.boolean("replace"))
+        let client = try StandbyClient(flags)
+        let replaces = try flags.boolean("replace")
         if replaces {
             try client.confirm(
                 "If the source has lost data, the standby may have the only copy. Discard the standby's data?"

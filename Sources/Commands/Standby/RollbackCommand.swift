@@ -46,14 +46,14 @@ enum RollbackCommand {
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
-        let (cancels, isDryRun) = (try flags.boolean("cancel"), try flags.boolean("dry-run"))
+        let cancels = try flags.boolean("cancel")
+        let isDryRun = try flags.boolean("dry-run")
         if cancels {
             try flags.refuse(["dry-run", "wait", "slow-for"], "has no effect with --cancel")
         }
         if !isDryRun { try flags.refuse(["initial-cluster"], "requires --dry-run") }
-        let (wait, slowing) = (
-            try flags.duration("wait").milliseconds, try flags.duration("slow-for").milliseconds
-        )
+        let wait = try flags.duration("wait").milliseconds
+        let slowing = try flags.duration("slow-for").milliseconds
         let client = try StandbyClient(flags)
         guard !cancels else { return try cancel(client) }
         var record = try client.send().record
@@ -92,7 +92,10 @@ enum RollbackCommand {
     private static func request(_ action: StandbyRequest.Action, milliseconds: Int64)
         -> StandbyRequest
     {
-        .with { ($0.action, $0.limitMilliseconds) = (action, UInt64(clamping: milliseconds)) }
+        .with {
+            $0.action = action
+            $0.limitMilliseconds = UInt64(clamping: milliseconds)
+        }
     }
 
     /// Follows the rollback through any change of the leader, and asks for the switch when it is ready.
@@ -105,7 +108,8 @@ enum RollbackCommand {
         var awaitedTask: UInt64?
         while true {
             let state = try client.send()
-            let (rollback, task) = (state.record.rollback, state.record.task)
+            let rollback = state.record.rollback
+            let task = state.record.task
             if rollback.switchedRevision > 0 { return state.record }
             guard rollback.isActive, rollback.number == number else {
                 let reason =
@@ -119,7 +123,8 @@ enum RollbackCommand {
                     "not rolled back: \(RowText.line(task.refusal)). The cluster still serves, and keeps etcd "
                         + "current: run the command again, or with --cancel")
             }
-            let (text, stage) = (progress(state), rollback.isVerified ? .replaying : rollback.stage)
+            let text = progress(state)
+            let stage = rollback.isVerified ? .replaying : rollback.stage
             let isDue =
                 stage != shown.stage || MonotonicClock.now.since(shown.time) >= progressMilliseconds
             if let text, text != shown.text, isDue {

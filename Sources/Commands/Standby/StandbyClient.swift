@@ -18,7 +18,8 @@ struct StandbyClient {
     private let isConfirmed: Bool
 
     init(_ flags: CommandFlags) throws(CommandError) {
-        (client, isConfirmed) = (ClusterClient(try EndpointFlags(flags)), try flags.boolean("yes"))
+        client = ClusterClient(try EndpointFlags(flags))
+        isConfirmed = try flags.boolean("yes")
     }
 
     /// Sends a request, which may be repeated after a failure; so check the phase, not `isAccepted`, for success.

@@ -23,7 +23,8 @@ extension ClusterPoll {
     static func explain(_ error: ClientError, at url: EndpointURL, _ target: ClientTarget)
         -> ConnectionFailure
     {
-        let (fault, text) = (error.fault, "\(error)")
+        let fault = error.fault
+        let text = "\(error)"
         if case .refused(let status) = error {
             let needsLogin = loginErrors.contains { $0.status.message == status.message }
             return ConnectionFailure(needsLogin ? .login : .other, "\(url): \(text)")
@@ -82,9 +83,8 @@ extension ClusterPoll {
     {
         let peer = ClientTarget(host: url.host, port: 2380, tls: target.tls)
         guard url.port == 2379, !url.scheme.isUnix, peer.acceptsConnections else { return nil }
-        let (start, now) = (
-            "\(url) is closed but the peer port 2380 is open", WallClock.secondsSince1970
-        )
+        let start = "\(url) is closed but the peer port 2380 is open"
+        let now = WallClock.secondsSince1970
         if target.tls != nil,
             let served = peer.servedCertificate(speaking: "\(PeerWire.applicationProtocol)")
         {

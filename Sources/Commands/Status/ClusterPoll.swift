@@ -19,7 +19,8 @@ struct ClusterPoll {
     private let request: ReportRequest
 
     init(_ endpoints: EndpointFlags, request: ReportRequest = .empty) {
-        (self.endpoints, self.request) = (endpoints, request)
+        self.endpoints = endpoints
+        self.request = request
     }
 
     /// Returns one attempt for each URL that was tried; `deadline` is in monotonic nanoseconds.

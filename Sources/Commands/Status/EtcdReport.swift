@@ -21,13 +21,16 @@ struct EtcdReport {
         report.set(.partial)
         report.release = "etcd \(status.version)"
         report.time = WallClock.nanosecondsSince1970 / 1_000_000
-        (report.term, report.leader, report.revision) = (
-            status.raftTerm, status.leader, status.header.revision
-        )
-        (report.lastTerm, report.lastIndex) = (status.raftTerm, status.raftIndex)
-        (report.committed, report.applied) = (status.raftIndex, status.raftAppliedIndex)
+        report.term = status.raftTerm
+        report.leader = status.leader
+        report.revision = status.header.revision
+        report.lastTerm = status.raftTerm
+        report.lastIndex = status.raftIndex
+        report.committed = status.raftIndex
+        report.applied = status.raftAppliedIndex
         report.earlierCommitted = status.raftIndex - min(status.raftIndex, Self.lagMax)
-        (report.databaseBytes, report.bytesInUse) = (status.dbSize, status.dbSizeInUse)
+        report.databaseBytes = status.dbSize
+        report.bytesInUse = status.dbSizeInUse
         report.alarms = ["NOSPACE", "CORRUPT"].filter { name in
             // etcd lists an alarm in protobuf's text format, such as `memberID:1 alarm:NOSPACE`.
             status.errors.contains { $0.split { $0 == ":" || $0.isWhitespace }.last == name[...] }

@@ -62,7 +62,8 @@ enum StatusCommand {
             throw .usage("--timeout must be between 100ms and 10m")
         }
         let endpoints = try EndpointFlags(flags)
-        let (began, share) = (MonotonicClock.nanoseconds, UInt64(timeout) * 10_000)
+        let began = MonotonicClock.nanoseconds
+        let share = UInt64(timeout) * 10_000
         if flags.isGiven("can-stop") {
             try flags.refuse(["bundle"], "cannot be used with --can-stop")
             let gate = CanStop(
@@ -77,9 +78,8 @@ enum StatusCommand {
         poll.awaitChecks(until: began + (needsNames ? 60 : 85) * share, pollNanoseconds: 70 * share)
         let attempts = poll.updating(poll.first)
         var survey = Survey(attempts: attempts)
-        (survey.ownCertificates, survey.ownTime) = (
-            endpoints.certificates, WallClock.secondsSince1970
-        )
+        survey.ownCertificates = endpoints.certificates
+        survey.ownTime = WallClock.secondsSince1970
         // A short timeout leaves no time for new checks, so the last periodic ones have to do.
         if timeout >= 2000 {
             survey.unchecked = survey.reporting.filter {

@@ -28,8 +28,11 @@ package struct MemberEvent: FieldMessage, Hashable {
     package init(
         _ kind: String, of member: String, _ text: String, start: Int64 = 0, end: Int64 = 0
     ) {
-        (self.kind, self.member, self.text) = (kind, member, String(text.prefix(200)))
-        (self.start, self.end) = (start, end)
+        self.kind = kind
+        self.member = member
+        self.text = String(text.prefix(200))
+        self.start = start
+        self.end = end
     }
 
     package init(_ kind: Kind, of member: String, _ text: String, start: Int64 = 0, end: Int64 = 0)
@@ -52,7 +55,8 @@ package struct MemberEvent: FieldMessage, Hashable {
         try fields.field(4, &member)
         try fields.field(5, &text)
         // Masked, so that arithmetic on a time from a file or a peer cannot overflow.
-        (start, end) = (start & (1 << 48 - 1), end & (1 << 48 - 1))
+        start = start & (1 << 48 - 1)
+        end = end & (1 << 48 - 1)
     }
 }
 
@@ -98,7 +102,8 @@ package struct EventLog: FieldMessage {
         guard surplus > 0 else { return }
         events = events.filter { event in
             guard surplus > 0, !event.isOngoing else { return true }
-            (surplus, omittedThrough) = (surplus - 1, max(omittedThrough, event.start))
+            surplus = surplus - 1
+            omittedThrough = max(omittedThrough, event.start)
             earlierCount = max(0, earlierCount - 1)
             return false
         }

@@ -43,7 +43,8 @@ extension Survey {
         var merged: [ClusterEvent] = []
         var latest: [[String]: Int] = [:]
         for next in all.sorted(by: { $0.event.start < $1.event.start }) {
-            let (event, key) = (next.event, [next.event.kind, next.event.member, next.event.text])
+            let event = next.event
+            let key = [next.event.kind, next.event.member, next.event.text]
             // What one member has recorded twice did happen twice, unless others saw it last meanwhile.
             let isNew = latest[key].map { !merged[$0].witnesses.contains(next.witnesses[0]) }
             guard let index = latest[key],
@@ -67,7 +68,8 @@ extension Survey {
     }
 
     private static let kindsByFinding: [Finding.Kind: [String]] = {
-        let (unreachable, alarm) = (MemberEvent.Kind.unreachable, MemberEvent.Kind.alarm)
+        let unreachable = MemberEvent.Kind.unreachable
+        let alarm = MemberEvent.Kind.alarm
         func states(_ states: ServiceState...) -> [String] { states.map(\.rawValue) }
         return [
             .memberDown: [unreachable.rawValue], .partition: [unreachable.rawValue],

@@ -20,7 +20,8 @@ package struct ConnectionCheck: FieldMessage {
     package var failure: ConnectionFailure? {
         get { ConnectionFailure(reported: failureText, faultName: faultName) }
         set {
-            (failureText, faultName) = (newValue?.description ?? "", newValue?.fault.rawValue ?? "")
+            failureText = newValue?.description ?? ""
+            faultName = newValue?.fault.rawValue ?? ""
         }
     }
 
@@ -28,9 +29,8 @@ package struct ConnectionCheck: FieldMessage {
     package var redialFailure: ConnectionFailure? {
         get { ConnectionFailure(reported: redialText, faultName: redialFaultName) }
         set {
-            (redialText, redialFaultName) = (
-                newValue?.description ?? "", newValue?.fault.rawValue ?? ""
-            )
+            redialText = newValue?.description ?? ""
+            redialFaultName = newValue?.fault.rawValue ?? ""
         }
     }
 

@@ -59,9 +59,8 @@ package struct RestartProblem: FieldMessage {
         self.isFileLost = isFileLost
         // A PEM text in place of a path must not reach the status page, which needs no login.
         let (shown, rest) = text.splitOnce(at: "-----BEGIN")
-        (self.cause, self.text) = (
-            cause.rawValue, shown.prefix(1000) + (rest == nil ? "" : "[redacted]")
-        )
+        self.cause = cause.rawValue
+        self.text = shown.prefix(1000) + (rest == nil ? "" : "[redacted]")
     }
 
     package static var empty: Self { Self() }

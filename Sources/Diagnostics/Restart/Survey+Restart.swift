@@ -65,9 +65,8 @@ extension Survey {
             for target in members where target.report != nil && report.reaches(target.row.id) {
                 guard let failure = report.restart?.connection(to: target.row.id)?.hiddenFailure
                 else { continue }
-                let (fault, line) = (
-                    failure.fault, "\(name) to \(target.name): \(failure)"
-                )
+                let fault = failure.fault
+                let line = "\(name) to \(target.name): \(failure)"
                 if let index = groups.firstIndex(where: { $0.fault.label == fault.label }) {
                     groups[index].evidence.append(line)
                 } else {

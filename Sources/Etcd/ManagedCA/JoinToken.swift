@@ -11,7 +11,10 @@ package struct JoinToken: Equatable, Sendable {
     package static let secretBytes = 16
     private static let mark = "mlt1"
 
-    package init(secret: String, pin: String) { (self.secret, self.pin) = (secret, pin) }
+    package init(secret: String, pin: String) {
+        self.secret = secret
+        self.pin = pin
+    }
 
     /// Ignores whitespace anywhere, which a terminal adds to a wrapped line, and a byte-order mark.
     package init?(_ text: String) {
@@ -20,7 +23,8 @@ package struct JoinToken: Equatable, Sendable {
         guard parts.count == 3, parts[0] == Self.mark,
             Self.isHexadecimal(parts[1], bytes: Self.secretBytes), Self.isDigest(parts[2])
         else { return nil }
-        (secret, pin) = (parts[1], parts[2])
+        secret = parts[1]
+        pin = parts[2]
     }
 
     package var text: String { "\(Self.mark)-\(secret)-\(pin)" }

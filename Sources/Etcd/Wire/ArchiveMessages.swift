@@ -37,7 +37,9 @@ package struct ArchiveRequest: FieldMessage, Hashable {
     package var rollbackSecond: Int64 = 0
 
     package init(_ action: Action, location: String = "", chain: String = "") {
-        (self.action, self.location, self.chain) = (action, location, chain)
+        self.action = action
+        self.location = location
+        self.chain = chain
     }
 
     package static var empty: Self { Self(.read) }

@@ -41,7 +41,10 @@ package struct BootstrapResponse: FieldMessage, Hashable {
         // The header is optional here so that it is encoded even if it is empty.
         var header = Optional(self.header)
         try fields.field(1, &header)
-        if let header { (clusterID, responderID) = (header.clusterID, header.memberID) }
+        if let header {
+            clusterID = header.clusterID
+            responderID = header.memberID
+        }
         try fields.field(2, &members)
         try fields.field(15, &isRemoved)
         try fields.field(16, &isBootstrapping)
@@ -52,6 +55,9 @@ package struct BootstrapResponse: FieldMessage, Hashable {
     }
 
     private var header: ResponseHeader {
-        .with { ($0.clusterID, $0.memberID) = (clusterID, responderID) }
+        .with {
+            $0.clusterID = clusterID
+            $0.memberID = responderID
+        }
     }
 }

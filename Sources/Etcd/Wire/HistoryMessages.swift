@@ -106,7 +106,8 @@ package struct RevisionChanges: FieldMessage, Hashable {
 
     /// Adds the counts and keys of later changes.
     package mutating func add(_ other: RevisionChanges) {
-        (created, changed) = (created &+ other.created, changed &+ other.changed)
+        created = created &+ other.created
+        changed = changed &+ other.changed
         deleted &+= other.deleted
         isPartial = isPartial || other.isPartial || prefix != other.prefix
         var length = 0

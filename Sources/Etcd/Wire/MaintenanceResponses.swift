@@ -44,7 +44,8 @@ package struct AlarmMember: Hashable, Sendable {
     package var alarm: AlarmType
 
     package init(memberID: UInt64, alarm: AlarmType) {
-        (self.memberID, self.alarm) = (memberID, alarm)
+        self.memberID = memberID
+        self.alarm = alarm
     }
 }
 

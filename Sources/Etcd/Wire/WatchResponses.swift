@@ -22,7 +22,8 @@ package struct WatchResponseHead: Hashable, Sendable {
 
 extension WatchResponseHead {
     package init(header: ResponseHeader, watchID: Int64) {
-        (self.header, self.watchID) = (header, watchID)
+        self.header = header
+        self.watchID = watchID
     }
 }
 

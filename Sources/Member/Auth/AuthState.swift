@@ -94,7 +94,10 @@ package final class AuthState {
         let permissions = user.roles.flatMap { role($0)?.permissions ?? [] }
         let newGrant = Grant(isRoot: user.roles.contains(Self.root), permissions: permissions)
         // Bound the cache: many users may share one large role, and each user's grant copies that role's key ranges.
-        if grantBytes > max(2 * byteCount, 1 << 20) { (grants, grantBytes) = ([:], 0) }
+        if grantBytes > max(2 * byteCount, 1 << 20) {
+            grants = [:]
+            grantBytes = 0
+        }
         grantBytes += permissions.reduce(0) { $0 + $1.byteCount }
         grants[name] = newGrant
         return newGrant

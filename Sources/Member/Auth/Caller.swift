@@ -12,7 +12,9 @@ package struct Credentials: Equatable, Sendable {
     package var formerUser: String?
 
     package init(token: String? = nil, commonName: String? = nil, formerUser: String? = nil) {
-        (self.token, self.commonName, self.formerUser) = (token, commonName, formerUser)
+        self.token = token
+        self.commonName = commonName
+        self.formerUser = formerUser
     }
 }
 

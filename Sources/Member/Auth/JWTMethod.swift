@@ -19,7 +19,8 @@ package struct JWTMethod: Equatable, Sendable {
     package init?(_ name: String) {
         self.name = name
         if name == "EdDSA" {
-            (family, bits) = (.edDSA, 0)
+            family = .edDSA
+            bits = 0
             return
         }
         guard let bits = Int(name.dropFirst(2)), [256, 384, 512].contains(bits) else { return nil }

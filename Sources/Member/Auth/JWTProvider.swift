@@ -23,7 +23,9 @@ package struct JWTKeys: Sendable {
     package var generation: UInt64 = 0
 
     package init(verifying: JWTKey, signing: JWTKey?, generation: UInt64 = 0) {
-        (self.verifying, self.signing, self.generation) = (verifying, signing, generation)
+        self.verifying = verifying
+        self.signing = signing
+        self.generation = generation
     }
 }
 
@@ -127,7 +129,8 @@ package final class JWTProvider: Sendable {
                 let name = try reader.text()
                 try reader.expect(":")
                 names.insert(name)
-                (texts[name], numbers[name]) = (nil, nil)
+                texts[name] = nil
+                numbers[name] = nil
                 switch try reader.peek() {
                 case UInt8(ascii: "\""): texts[name] = try reader.text()
                 case UInt8(ascii: "-"), UInt8(ascii: "0")...UInt8(ascii: "9"):

@@ -125,7 +125,10 @@ struct BackgroundWork {
     /// Called when this member stops leading; returns the pending responses, whose requests must be retried or
     /// rejected.
     mutating func stopLeading() -> [ProposedBatch.Response] {
-        defer { (renewalsAwaitingCheckpoint, keepAlivesAwaitingRevocation) = ([], []) }
+        defer {
+            renewalsAwaitingCheckpoint = []
+            keepAlivesAwaitingRevocation = []
+        }
         isLeading = false
         urgentCheckpoints = []
         nextCompactionStep = nil
@@ -463,7 +466,8 @@ struct BackgroundWork {
     }
 
     private mutating func stepDefragmentation(on executor: Executor) throws(RequestFailure) {
-        let (limit, pageLoadsMax) = (nextStepLimit(stepLimitMax, on: executor), pageLoadsPerStepMax)
+        let limit = nextStepLimit(stepLimitMax, on: executor)
+        let pageLoadsMax = pageLoadsPerStepMax
         let outcome = try storing { () throws(StorageError) in
             try defragmentation.step(on: executor, limit: limit, pageLoadsMax: pageLoadsMax)
         }

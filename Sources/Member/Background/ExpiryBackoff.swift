@@ -31,7 +31,9 @@ struct ExpiryBackoff {
             stepMax = stepMax.map { max(Self.stepMin, $0 / 4) } ?? ReplicaLimits.changesPerExpiryMax
             return
         }
-        (postponed, retryTime, stepMax) = (postponed + ids, now.advanced(milliseconds: 60_000), nil)
+        postponed = postponed + ids
+        retryTime = now.advanced(milliseconds: 60_000)
+        stepMax = nil
     }
 
     /// Resets the step size after all leases of a batch were revoked.

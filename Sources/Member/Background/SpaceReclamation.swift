@@ -31,7 +31,8 @@ struct SpaceReclamation {
         -> Bool
     {
         let space = executor.compactor.space
-        let (pages, free) = (try space.pages(), try space.freePages())
+        let pages = try space.pages()
+        let free = try space.freePages()
         // Keep fewer free pages near the quota: operators' alerts go by the file size, which includes free pages.
         let bytesMax = executor.settings.quotaBytes.map(QuotaThresholds.low) ?? .max
         let isTooLarge = executor.batch.isDiskFull || pages * Int64(PageLimits.pageBytes) > bytesMax

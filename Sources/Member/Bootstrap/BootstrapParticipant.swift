@@ -22,16 +22,19 @@ package struct BootstrapParticipant: Sendable {
     package var peerResponses: [ParticipantResponse]?
 
     package init(name: String, peerURLs: [String], processNonce: UInt64, hasLostData: Bool) {
-        (self.name, self.peerURLs, self.processNonce, self.hasLostData) = (
-            name, peerURLs, processNonce, hasLostData
-        )
+        self.name = name
+        self.peerURLs = peerURLs
+        self.processNonce = processNonce
+        self.hasLostData = hasLostData
     }
 
     /// The response to a probe.
     package func response(challenge: Bytes) -> ParticipantResponse {
         .with {
             $0.state = proposal != nil ? .bootstrapping : hasLostData ? .lost : .waiting
-            ($0.name, $0.peerURLs, $0.processNonce) = (name, peerURLs, processNonce)
+            $0.name = name
+            $0.peerURLs = peerURLs
+            $0.processNonce = processNonce
             $0.clusterID =
                 proposal.map { ClusterIdentity.clusterID(memberIDs: $0.members.map(\.id)) } ?? 0
             $0.challenge = challenge
@@ -140,7 +143,8 @@ package enum BootstrapStep: Equatable, Sendable {
                 $0.id = ClusterIdentity.memberID(
                     peerURLs: participant.peerURLs.compactMap { EndpointURL(valid: $0) },
                     token: token)
-                ($0.name, $0.peerURLs) = (participant.name, participant.peerURLs)
+                $0.name = participant.name
+                $0.peerURLs = participant.peerURLs
             }
         }
         let id = ClusterIdentity.clusterID(memberIDs: initialMembers.map(\.id))
@@ -158,7 +162,8 @@ package enum BootstrapStep: Equatable, Sendable {
                 Assignment(
                     index: index,
                     proposal: .with {
-                        ($0.processNonce, $0.members) = (known[index].processNonce, initialMembers)
+                        $0.processNonce = known[index].processNonce
+                        $0.members = initialMembers
                     })
             })
     }

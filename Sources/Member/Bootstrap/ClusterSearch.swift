@@ -114,12 +114,15 @@ package struct ClusterSearch: Sendable {
         #if SIMULATION
             if ServerBug.foundsAlone.isPlanted, others.isEmpty {
                 let own = WireMember.with {
-                    ($0.id, $0.name, $0.peerURLs) = (
-                        participant.processNonce, participant.name, participant.peerURLs
-                    )
+                    $0.id = participant.processNonce
+                    $0.name = participant.name
+                    $0.peerURLs = participant.peerURLs
                 }
                 _ = accept(
-                    .with { ($0.processNonce, $0.members) = (participant.processNonce, [own]) })
+                    .with {
+                        $0.processNonce = participant.processNonce
+                        $0.members = [own]
+                    })
             }
         #endif
         return result
@@ -127,7 +130,10 @@ package struct ClusterSearch: Sendable {
 
     /// The request to join a running cluster.
     package var request: MemberReplaceRequest {
-        .with { ($0.name, $0.peerURLs) = (participant.name, participant.peerURLs) }
+        .with {
+            $0.name = participant.name
+            $0.peerURLs = participant.peerURLs
+        }
     }
 
     package enum JoinOutcome: Equatable, Sendable {

@@ -25,7 +25,8 @@ package struct JoinGate: Sendable {
     private static let challengeLifetimeMilliseconds: UInt64 = 30_000
 
     package init(_ method: Method, challengeKey: [UInt8]) {
-        (self.method, self.challengeKey) = (method, challengeKey)
+        self.method = method
+        self.challengeKey = challengeKey
     }
 
     package var needsSecret: Bool {
@@ -64,7 +65,8 @@ package struct JoinGate: Sendable {
         _ content: [UInt8], _ kind: PeerFrame, to challenge: Bytes
     ) -> AuthenticatedRequest {
         var request = AuthenticatedRequest.with {
-            ($0.content, $0.challenge) = (Bytes(content), challenge)
+            $0.content = Bytes(content)
+            $0.challenge = challenge
         }
         if case .secret(let secret) = method {
             request.proof = Bytes(Self.proof(of: request, kind, secret))

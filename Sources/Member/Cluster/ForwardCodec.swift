@@ -212,7 +212,8 @@ extension ForwardedRequestFields {
     }
 
     private mutating func set(extended kind: ExtendedKind, _ message: some WireMessage) {
-        (self.kind, extendedKind) = (Kind.leaseRevoke.rawValue, kind)
+        self.kind = Kind.leaseRevoke.rawValue
+        extendedKind = kind
         // Re-encode: the client's bytes may contain a field 1, which older releases would read as a lease ID.
         self.message = Bytes(message.encoded())
     }
@@ -384,7 +385,8 @@ extension ForwardedResponseFields {
             outcome = 1 + UInt64(status.code.rawValue)
             text = status.message
             guard let limit = status.limit ?? ExceededLimit(impliedBy: status) else { break }
-            (limitKind, limitMember) = (UInt64(limit.kind.rawValue), limit.member)
+            limitKind = UInt64(limit.kind.rawValue)
+            limitMember = limit.member
             limitMebibytes = UInt64(limit.memoryMebibytes)
         }
     }

@@ -94,7 +94,8 @@ package enum ForwardFrames {
             let more = size(element) + elementBytes
             if index > start, bytes + more > frameBytesMax {
                 groups.append(elements[start..<index])
-                (start, bytes) = (index, 0)
+                start = index
+                bytes = 0
             }
             bytes += more
         }

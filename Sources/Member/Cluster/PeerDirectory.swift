@@ -83,8 +83,10 @@ package final class PeerDirectory {
             isBootstrapping: isInitialMember && store.isBlank,
             isUndecided: isInitialMember && store.isUndecided,
             status: status)
-        (initialMemberCount, beganEmpty) = (stored.initialMembers.count, store.isUndecided)
-        (ownURLs, self.migrationState) = (urls, migrationState)
+        initialMemberCount = stored.initialMembers.count
+        beganEmpty = store.isUndecided
+        ownURLs = urls
+        self.migrationState = migrationState
         // etcd's first election begins term 2, so a log that ends in term 1 has never had a leader.
         migratedAsSingleNode = stored.peers.count == 1 && migrationState?.outline.lastTerm ?? 0 > 1
         status.handshake.hasNoInboundPeer = !urls.isEmpty
@@ -115,7 +117,8 @@ package final class PeerDirectory {
     }
 
     package func set(_ rows: [MemberRow], removed: [MemberID]) {
-        (self.rows, self.removed) = (rows, removed)
+        self.rows = rows
+        self.removed = removed
         hasLoadedMemberTable = true
         mayHaveUnpublishedVoter = rows.contains { $0.role == .voter && $0.clientURLs.isEmpty }
         let isCurrent = rows.contains { $0.member == ownID } || removed.contains(ownID)
@@ -178,7 +181,8 @@ package final class PeerDirectory {
     ///
     /// The incarnations would differ too, but a cluster has no incarnation until its first commit.
     package func isFromOtherMigration(_ hello: PeerHello) -> Bool {
-        let (own, theirs) = (status.handshake.migration, hello.history.migration)
+        let own = status.handshake.migration
+        let theirs = hello.history.migration
         return own != 0 && theirs != 0 && own != theirs
     }
 
@@ -405,9 +409,8 @@ extension PeerHistory {
         self.init(
             incarnation: status.replica.incarnation, lastTerm: last.term.rawValue,
             lastIndex: last.index.rawValue)
-        (hasNoInboundPeer, isURLUnconfirmed) = (
-            status.handshake.hasNoInboundPeer, status.handshake.isURLUnconfirmed
-        )
+        hasNoInboundPeer = status.handshake.hasNoInboundPeer
+        isURLUnconfirmed = status.handshake.isURLUnconfirmed
         migration = status.handshake.migration
     }
 

@@ -82,7 +82,8 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
             }
             evidence = .otherIncarnation
         }
-        (member, url) = (hello.sender, hello.url)
+        member = hello.sender
+        url = hello.url
     }
 
     /// Evaluates the request of a peer that waits to migrate etcd's data; nil if it is no evidence of supersession.
@@ -90,7 +91,9 @@ package struct Supersession: Equatable, Sendable, CustomStringConvertible {
         guard request.clusterID == local.identity.clusterID, local.hasAlwaysBeenSingleNode,
             !local.knows(request.sender)
         else { return nil }
-        (evidence, member, url) = (.etcdData, request.sender, request.peerURLs.first ?? "")
+        evidence = .etcdData
+        member = request.sender
+        url = request.peerURLs.first ?? ""
     }
 
     /// The evidence in one sentence, without a remedy.

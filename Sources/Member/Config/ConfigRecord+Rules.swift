@@ -66,7 +66,8 @@ extension ConfigRecord {
 
     /// A change that only limits or stops something must also work while a member is down.
     private func needsAllMembers(_ change: ConfigChange) -> Bool {
-        let (old, new) = (backup, change.backup)
+        let old = backup
+        let new = change.backup
         let isNewPlace =
             new.values[.bucket] != old.values[.bucket] || new.credentials != old.credentials
         return new.key != old.key || change.resumes || isNewPlace && new.values[.bucket] != nil
@@ -76,26 +77,30 @@ extension ConfigRecord {
     private mutating func commit(_ change: ConfigChange) {
         if change.resumes { replaces = ancestors }
         if change.resumes || change.backup.values != backup.values { dropInherited() }
-        (values, backup, lastChange, proposal) = (change.values, change.backup, change.id, .empty)
+        values = change.values
+        backup = change.backup
+        lastChange = change.id
+        proposal = .empty
         generation += 1
     }
 
     /// The inherited key stays, because only an explicit change may end encryption.
     mutating func dropInherited() {
-        (inherited.values, inherited.credentials) = ([], "")
+        inherited.values = []
+        inherited.credentials = ""
     }
 
     /// The record as a cluster with another history must see it: its backups would go to the original's place.
     package func inheritedBy(_ successor: UInt64) -> ConfigRecord {
         var record = self
-        (record.timeline, record.proposal) = (successor, .empty)
+        record.timeline = successor
+        record.proposal = .empty
         #if SIMULATION
             if ConfigBug.copyKeepsBackups.isPlanted { return record }
         #endif
         if !backup.values.isEmpty {
-            (record.inherited.values, record.inherited.credentials) = (
-                backup.values, backup.credentials
-            )
+            record.inherited.values = backup.values
+            record.inherited.credentials = backup.credentials
         }
         if !backup.key.isEmpty { record.inherited.key = backup.hasKey ? backup.key : "" }
         #if SIMULATION
@@ -104,7 +109,8 @@ extension ConfigRecord {
         if successor != timeline, timeline != 0 {
             record.ancestors = (ancestors + [timeline.idText]).suffix(Self.ancestorsMax)
         }
-        (record.backup, record.replaces) = (.empty, [])
+        record.backup = .empty
+        record.replaces = []
         return record
     }
 }

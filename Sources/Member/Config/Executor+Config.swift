@@ -39,7 +39,8 @@ extension ExecutorSettings {
 extension Executor {
     /// Executes a request, and returns an encoded `ConfigResponse`.
     func run(_ request: ConfigRequest) throws(RequestFailure) -> [UInt8] {
-        var (before, refusal): (ConfigRecord, String?) = (.empty, nil)
+        var before: ConfigRecord = .empty
+        var refusal: String? = nil
         let record = try changeConfig {
             before = $0
             refusal = $0.apply(request, members: members.map(\.id))
@@ -47,7 +48,8 @@ extension Executor {
         if let refusal { return ConfigResponse.with { $0.refusal = refusal }.encoded() }
         try followInArchive(from: before, to: record)
         return ConfigResponse.with {
-            ($0.record, $0.flagBucket) = (record, request.flagBucket)
+            $0.record = record
+            $0.flagBucket = request.flagBucket
             $0.members = members.map(WireMember.init)
         }.encoded()
     }
@@ -56,7 +58,8 @@ extension Executor {
     private func followInArchive(from before: ConfigRecord, to record: ConfigRecord)
         throws(RequestFailure)
     {
-        let (old, new) = (before.backup.values, record.backup.values)
+        let old = before.backup.values
+        let new = record.backup.values
         let isOn = new[.continuous]?.number == 1
         if old[.continuous] != new[.continuous], !isOn {
             _ = try archive(ArchiveRequest(.disable))

@@ -47,7 +47,8 @@ package struct LogDirectory {
         case .inDataDirectory:
             let defaultPath = Self.defaultPath(directory)
             try onDisk { () throws(DiskError) in try disk.createDirectory(defaultPath) }
-            (path, lock) = (defaultPath, nil)
+            path = defaultPath
+            lock = nil
         case .separate(let mark):
             path = mark.location
             lock = try Self.lockAndVerify(mark, directory, disk)

@@ -130,7 +130,8 @@ final class Forwarder: ReplicaPart {
             return nil
         }
         var fence = ReplicaRequest(origin: .nobody, body: .txn(.empty), byteCount: 0)
-        (fence.isFence, fence.expires) = (true, end)
+        fence.isFence = true
+        fence.expires = end
         return fence
     }
 

@@ -94,7 +94,8 @@ extension EntryReceipts {
             var found: [Receipt] = []
             while let field = try reader.nextField() {
                 // A receipt is encoded with its member first, so other members' receipts are skipped after that field.
-                var (ahead, isSkipped) = (reader, field.number != 1)
+                var ahead = reader
+                var isSkipped = field.number != 1
                 if !isSkipped {
                     try ahead.nested(field) { (receipt) throws(WireError) in
                         guard let first = try receipt.nextField(), first.number == 1 else { return }

@@ -120,7 +120,9 @@ final class AppendAdmission: ReplicaPart {
         fits: (_ pageBytes: Int, _ entryBytes: Int) -> Bool
     ) -> EntryID? {
         guard !entries.isEmpty else { return nil }
-        var (pageBytes, entryBytes, term) = (0, 0, previous.term)
+        var pageBytes = 0
+        var entryBytes = 0
+        var term = previous.term
         var index = previous.index
         while index > node.applied, index > node.memoryBase.index {
             let part = node.entry(at: index)
@@ -130,11 +132,18 @@ final class AppendAdmission: ReplicaPart {
             index = index.previous
         }
         for entry in entries {
-            if entry.id.term != term { (pageBytes, entryBytes, term) = (0, 0, entry.id.term) }
+            if entry.id.term != term {
+                pageBytes = 0
+                entryBytes = 0
+                term = entry.id.term
+            }
             pageBytes += entry.pageBytes
             entryBytes += entry.byteCount
             guard fits(pageBytes, entryBytes) else { return entry.id }
-            if !entry.isContinued { (pageBytes, entryBytes) = (0, 0) }
+            if !entry.isContinued {
+                pageBytes = 0
+                entryBytes = 0
+            }
         }
         return nil
     }

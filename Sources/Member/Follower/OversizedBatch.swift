@@ -24,13 +24,18 @@ package struct OversizedBatch {
     private(set) var decision: Decision?
 
     init(_ entry: EntryID, commit: LogIndex, now: Tick) {
-        (self.entry, self.commit, since) = (entry, commit, now)
+        self.entry = entry
+        self.commit = commit
+        since = now
     }
 
     /// Records `next` and `commit` and returns true, unless `next` is in another term or more than one past `entry`.
     mutating func continues(with next: EntryID, commit: LogIndex) -> Bool {
         guard next.term == entry.term, next.index <= entry.index.next else { return false }
-        if commit > self.commit { (self.commit, uselessSnapshots) = (commit, 0) }
+        if commit > self.commit {
+            self.commit = commit
+            uselessSnapshots = 0
+        }
         entry = next
         return true
     }

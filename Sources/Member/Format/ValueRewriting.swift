@@ -35,7 +35,8 @@ struct ValueRewriting {
 
     /// - Parameter limit: the size of a step, as the number of key changes that would take as long.
     init(limit: Int, settings: ReplicaSettings) {
-        (self.limit, limitMax) = (limit, limit)
+        self.limit = limit
+        limitMax = limit
         timer = CleanupTimer(
             intervalSeconds: settings.cleanupIntervalSeconds, readClocks: settings.readClocks)
     }
@@ -74,7 +75,8 @@ struct ValueRewriting {
     ///
     /// - Parameter isCompacting: whether a compaction is running; a request waits for the stale bases that it finds.
     func due(on executor: Executor, isCompacting: Bool) -> Tick? {
-        let (format, cleanup) = (executor.converter.state, executor.converter.cleanup)
+        let format = executor.converter.state
+        let cleanup = executor.converter.cleanup
         guard format.cursor == nil else { return nextStep }
         guard format.current > .plain else { return nil }
         if cleanup.isRunning || request == .waiting && !isCompacting { return nextStep }
@@ -103,7 +105,8 @@ struct ValueRewriting {
 
     /// Returns whether a cleanup was running or has begun; this batch's requests may have changed what was due.
     private mutating func beginCleanupIfDue(on executor: Executor) throws(StorageError) -> Bool {
-        let (converter, now) = (executor.converter, executor.now)
+        let converter = executor.converter
+        let now = executor.now
         if request == .waiting, try !executor.compactor.isPending() {
             request = .running
         } else if converter.cleanup.isRunning {

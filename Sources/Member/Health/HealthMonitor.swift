@@ -29,7 +29,9 @@ final class HealthMonitor: ReplicaPart {
     private var logProgress = (index: LogIndex.zero, time: Tick(milliseconds: 0))
 
     init(_ context: ReplicaContext, saver: LogSaver, resources: ResourceMonitor) {
-        (self.context, self.saver, self.resources) = (context, saver, resources)
+        self.context = context
+        self.saver = saver
+        self.resources = resources
         diversion = DiversionPolicy(closesWhenIsolated: context.settings.closesWhenIsolated)
     }
 
@@ -93,7 +95,8 @@ final class HealthMonitor: ReplicaPart {
         updatePeers()
         updateProgress()
         let hasEvidence = peers.contains { $0.freshBeacon(at: time)?.takesClients == true }
-        let (state, before) = (assess(hasEvidence: hasEvidence), health)
+        let state = assess(hasEvidence: hasEvidence)
+        let before = health
         let mayDivert = hasEvidence && settings.closesWhenSick
         status.assessment.mayDivert = mayDivert
         diversion.update(state, wait: diversionWait, hasEvidence: mayDivert, now: time)
@@ -114,7 +117,8 @@ final class HealthMonitor: ReplicaPart {
         if !others.elementsEqual(peers.lazy.map(\.id)) {
             peers = others.map { self[$0] ?? PeerHealth(id: $0) }
         }
-        let (time, recovery) = (time, settings.preferenceMilliseconds)
+        let time = time
+        let recovery = settings.preferenceMilliseconds
         // An outage of this member or of the whole cluster says nothing about any one peer.
         let canJudge = health.state != .noLeader && health.state != .noCommits
         for index in peers.indices {

@@ -37,7 +37,8 @@ struct PeerHealth {
             fitSince = fitSince ?? now
             if isStable(for: recovery, at: now) { troubledSince = nil }
         } else {
-            (fitSince, troubledSince) = (nil, troubledSince ?? now)
+            fitSince = nil
+            troubledSince = troubledSince ?? now
         }
     }
 
@@ -45,6 +46,7 @@ struct PeerHealth {
     mutating func interrupt(now: Tick) {
         lastBeacon?.content.state = nil
         lastBeacon?.content.takesClients = false
-        (fitSince, troubledSince) = (nil, troubledSince ?? now)
+        fitSince = nil
+        troubledSince = troubledSince ?? now
     }
 }

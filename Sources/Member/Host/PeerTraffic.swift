@@ -29,6 +29,7 @@ package struct PeerTraffic {
         messages.removeAllForReuse()
         requests.removeAllForReuse()
         responses.removeAllForReuse()
-        (isUnresponsive, beacon) = (false, nil)
+        isUnresponsive = false
+        beacon = nil
     }
 }

@@ -19,7 +19,10 @@ struct DeferredEntryReads {
 
     mutating func noteLoaded() { hasLoaded = true }
 
-    mutating func beginTurn() { (hasLoaded, carriedOverCount) = (false, requests.count) }
+    mutating func beginTurn() {
+        hasLoaded = false
+        carriedOverCount = requests.count
+    }
 
     /// Takes the next request carried over from an earlier turn; nil once this turn has done its read.
     mutating func takeNext() -> EntriesRequest? {

@@ -72,7 +72,8 @@ struct LeaderPreference {
         switch message.body {
         case .heartbeatAnswer, .voteAnswer:
             var peer = peers[message.from] ?? Peer()
-            (peer.candidacy, peer.heard) = (stamp.candidacy, now)
+            peer.candidacy = stamp.candidacy
+            peer.heard = now
             peer.candidacy.isUnfit = peer.candidacy.isUnfit || stamp.isDiskFull
             if peer.candidacy.isUnfit { peer.unfitTerm = message.term }
             peers[message.from] = peer
@@ -96,7 +97,11 @@ struct LeaderPreference {
         var best: (member: MemberID, merit: (gain: Int, priority: Int32))?
         for voter in node.membership.voters where voter != node.id {
             guard var peer = peers[voter] else { continue }
-            if isNewTerm { (peer.goal, peer.healthySince, peer.reachesMoreSince) = (nil, nil, nil) }
+            if isNewTerm {
+                peer.goal = nil
+                peer.healthySince = nil
+                peer.reachesMoreSince = nil
+            }
             check(&peer, node.progress(of: voter), last: node.last.index, now: now)
             let gain = gain(under: voter, on: node, monitor: monitor)
             if gain < 0 { peer.healthySince = nil }

@@ -41,7 +41,8 @@ struct Leadership {
     var fences = Fences()
 
     init(termStart: LogIndex, since: Tick) {
-        (self.termStart, self.since) = (termStart, since)
+        self.termStart = termStart
+        self.since = since
     }
 
     /// Queues a membership change until the previous one commits; returns false if the queue is full.

@@ -124,7 +124,8 @@ final class TipWriter: ReplicaPart {
             }
             if !settings.standbySource.isEmpty {
                 let record = StandbyRecord.with {
-                    ($0.phase, $0.source) = (.copying, settings.standbySource)
+                    $0.phase = .copying
+                    $0.source = settings.standbySource
                 }
                 try MetaTable(connection: connection).set(.standby, to: record.encoded())
                 header.spare = record.access.headerBits

@@ -26,7 +26,9 @@ final class TransferCoordinator: ReplicaPart {
         self.context = context
         self.responder = responder
         self.resources = resources
-        (self.members, self.saver, self.monitor) = (members, saver, monitor)
+        self.members = members
+        self.saver = saver
+        self.monitor = monitor
         preference = LeaderPreference(context.settings)
     }
 

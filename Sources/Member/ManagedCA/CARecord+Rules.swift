@@ -11,7 +11,8 @@ package struct CARefusal: Error, Equatable {
     let isTransient: Bool
 
     package init(_ text: String, isTransient: Bool = false) {
-        (self.text, self.isTransient) = (text, isTransient)
+        self.text = text
+        self.isTransient = isTransient
     }
 }
 
@@ -52,7 +53,12 @@ extension CARecord {
     /// What a seed could lose; tokens, acknowledgements and routine renewals must not keep a newer copy from winning.
     private var lasting: CARecord {
         var copy = withoutTokens
-        copy.hosts = hosts.map { host in .with { ($0.name, $0.pin) = (host.name, host.pin) } }
+        copy.hosts = hosts.map { host in
+            .with {
+                $0.name = host.name
+                $0.pin = host.pin
+            }
+        }
         for index in clients.indices { copy.clients[index].expires = 0 }
         return copy
     }
@@ -69,13 +75,15 @@ extension CARecord {
         #if SIMULATION
             if CABug.tokensOutliveRestore.isPlanted { self = copy }
         #endif
-        (timeline, seededGeneration) = (own, copy.generation)
+        timeline = own
+        seededGeneration = copy.generation
     }
 
     // MARK: tokens and hosts
 
     private mutating func createToken(_ request: CARequest) throws(CARefusal) {
-        let (digest, uses) = (request.token.digest, request.token.usesLeft)
+        let digest = request.token.digest
+        let uses = request.token.usesLeft
         guard JoinToken.isDigest(digest), (1...Self.tokenSecondsMax).contains(request.seconds),
             (1...Int64(ClusterLimits.membersMax)).contains(uses)
         else { throw CARefusal("the token's digest, lifetime or number of uses is not valid") }
@@ -86,7 +94,9 @@ extension CARecord {
         }
         tokens.append(
             .with {
-                ($0.digest, $0.expires, $0.usesLeft) = (digest, request.now + request.seconds, uses)
+                $0.digest = digest
+                $0.expires = request.now + request.seconds
+                $0.usesLeft = uses
             })
     }
 
@@ -119,7 +129,8 @@ extension CARecord {
     }
 
     private mutating func admit(_ request: CARequest, members: [String]) throws(CARefusal) {
-        let (index, joiner) = (try checkToken(of: request), request.host)
+        let index = try checkToken(of: request)
+        let joiner = request.host
         if !isRepeated(request) {
             tokens[index].usesLeft -= 1
             tokens[index].joiners.append(joiner.pin)
@@ -165,7 +176,8 @@ extension CARecord {
         if phase == .trusting, let new = authorities.last?.pin,
             hosts.allSatisfy({ !$0.holds.contains(new) })
         {
-            (authorities, phase) = ([authorities[0]], .steady)
+            authorities = [authorities[0]]
+            phase = .steady
         }
     }
 
@@ -217,7 +229,8 @@ extension CARecord {
         }
         // A holder of the old key must not be able to hide a certificate that outlives it.
         if phase != .steady, clients[index].issuer == authorities.last?.pin {
-            (clients[index].pin, clients[index].stored) = ("", clients[index].issuer)
+            clients[index].pin = ""
+            clients[index].stored = clients[index].issuer
         } else {
             clients.remove(at: index)
         }
@@ -237,7 +250,9 @@ extension CARecord {
         if begins || !awaited(members: members).isEmpty { forget { !members.contains($0.name) } }
         guard begins else { return }
         // A holder of the old key could have created the tokens, or have received them from a joiner.
-        (authorities, phase, tokens) = ([authorities[0], next], .trusting, [])
+        authorities = [authorities[0], next]
+        phase = .trusting
+        tokens = []
         clients.removeAll { $0.pin.isEmpty }
     }
 
@@ -261,7 +276,8 @@ extension CARecord {
                     + "with the folder of each, or withdraw it")
         }
         // The tokens pin the old CA.
-        (phase, tokens) = (.switching, [])
+        phase = .switching
+        tokens = []
     }
 
     /// The members and hosts that keep a rotation from its next phase.
@@ -280,6 +296,9 @@ extension CARecord {
     private mutating func advance(members: [String]) {
         guard awaited(members: members).isEmpty else { return }
         if phase == .trusting { phase = .awaitingClients }
-        if phase == .switching { (authorities, phase) = (authorities.suffix(1), .steady) }
+        if phase == .switching {
+            authorities = authorities.suffix(1)
+            phase = .steady
+        }
     }
 }

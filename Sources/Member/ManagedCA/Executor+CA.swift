@@ -48,7 +48,8 @@ extension Executor {
             }
         } catch {
             return CAResponse.with {
-                ($0.refusal, $0.isTransient) = (error.text, error.isTransient)
+                $0.refusal = error.text
+                $0.isTransient = error.isTransient
             }.encoded()
         }
         if request.action == .admit, let text = try sizeRefusal(request, without: replaced) {
@@ -65,7 +66,8 @@ extension Executor {
         return CAResponse.with {
             $0.record =
                 request.action == .renew ? .with { $0.authorities = record.authorities } : record
-            ($0.members, $0.certificate) = (members.map(WireMember.init), request.certificate)
+            $0.members = members.map(WireMember.init)
+            $0.certificate = request.certificate
         }.encoded()
     }
 
@@ -159,7 +161,8 @@ extension Executor {
         while end.last == .max { end.removeLast() }
         end = end.isEmpty ? [0] : end.dropLast() + [end[end.count - 1] + 1]
         let permission = AuthPermissionRow(key: prefix.array, rangeEnd: end, kind: .readWrite)
-        let (user, role) = (auth.user(name.utf8Bytes), auth.role(name.utf8Bytes))
+        let user = auth.user(name.utf8Bytes)
+        let role = auth.role(name.utf8Bytes)
         guard (user?.roles ?? []).allSatisfy({ $0 == name.utf8Bytes }),
             (role?.permissions ?? []).allSatisfy({ $0 == permission })
         else {
@@ -172,11 +175,25 @@ extension Executor {
         if role?.permissions.isEmpty != false {
             changes.append(
                 .grantPermission(
-                    .with { ($0.role, $0.permission) = (name, WirePermission(permission)) }))
+                    .with {
+                        $0.role = name
+                        $0.permission = WirePermission(permission)
+                    }))
         }
         if user == nil {
-            changes.append(.addUser(.with { ($0.name, $0.options.noPassword) = (name, true) }))
+            changes.append(
+                .addUser(
+                    .with {
+                        $0.name = name
+                        $0.options.noPassword = true
+                    }))
         }
-        return changes + [.grantRole(.with { ($0.user, $0.role) = (name, name) })]
+        return changes + [
+            .grantRole(
+                .with {
+                    $0.user = name
+                    $0.role = name
+                })
+        ]
     }
 }

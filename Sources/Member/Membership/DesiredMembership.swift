@@ -18,7 +18,8 @@ package struct DeclaredMembers: Equatable, Sendable {
     package static let anyNumber = DeclaredMembers(count: 0)
 
     package init(count: Int, pods: Range<Int64>? = nil) {
-        (self.count, self.pods) = (count, pods)
+        self.count = count
+        self.pods = pods
     }
 
     /// Reads the most recently declared size.
@@ -42,7 +43,8 @@ package struct DesiredMembership: Sendable {
     package let declared: DeclaredMembers
 
     package init(members: [MemberRow], declared: DeclaredMembers) {
-        (self.members, self.declared) = (members, declared)
+        self.members = members
+        self.declared = declared
     }
 
     /// The members in excess of the desired size, in order of removal.
@@ -132,7 +134,8 @@ package struct DesiredMembership: Sendable {
     static func isBefore(_ left: MemberRow, _ right: MemberRow) -> Bool {
         // A member that was added manually and never started sorts last, so it is removed first.
         guard left.name.isEmpty == right.name.isEmpty else { return right.name.isEmpty }
-        let (first, second) = (parts(of: left.name), parts(of: right.name))
+        let first = parts(of: left.name)
+        let second = parts(of: right.name)
         for (one, other) in zip(first, second) where one != other {
             if let number = Int(one), let next = Int(other), number != next { return number < next }
             return one < other

@@ -47,7 +47,9 @@ struct PublishedMembers {
     private var promotionMark: (index: LogIndex, taken: Tick) = (.zero, Tick(milliseconds: 0))
 
     init(of id: MemberID, publishing own: MemberRow, correctsPeerURLs: Bool = false) {
-        (self.id, self.own, self.correctsPeerURLs) = (id, own, correctsPeerURLs)
+        self.id = id
+        self.own = own
+        self.correctsPeerURLs = correctsPeerURLs
     }
 
     /// A URL that other hosts cannot use never replaces one that they can, which `member update` may have set.
@@ -71,7 +73,8 @@ struct PublishedMembers {
     mutating func update(
         _ rows: [MemberRow], removed: [MemberID], declared: DeclaredMembers
     ) -> Bool {
-        (self.rows, self.declared) = (rows, declared)
+        self.rows = rows
+        self.declared = declared
         isKnown = true
         if rows.map(\.member) != [id] || !Self.improves(own.peerURLs, on: rows[0].peerURLs) {
             correctsPeerURLs = false

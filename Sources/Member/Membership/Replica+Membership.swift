@@ -85,7 +85,8 @@ extension Replica {
     func publishSelf() {
         guard members.beginPublishing() else { return }
         let request = PublishMemberRequest.with {
-            ($0.id, $0.name) = (settings.identity.member.rawValue, settings.member.name)
+            $0.id = settings.identity.member.rawValue
+            $0.name = settings.member.name
             $0.clientURLs = settings.member.clientURLs
             if members.published.correctsPeerURLs { $0.peerURLs = settings.member.peerURLs }
         }

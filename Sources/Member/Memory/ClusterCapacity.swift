@@ -30,7 +30,10 @@ struct ClusterCapacity {
     /// The member whose budget that is; nil for this member.
     private(set) var smallestPeer: MemberID?
 
-    init(_ own: MemoryBudget) { (self.own, budget) = (own, own) }
+    init(_ own: MemoryBudget) {
+        self.own = own
+        budget = own
+    }
 
     /// Notes an announcement, and forgets those of removed members.
     mutating func note(_ capacity: MemberCapacity, of id: MemberID, among current: [MemberID]) {

@@ -27,7 +27,10 @@ struct PageMemory {
     /// The size of page versions at which no entry is accepted and no batch is started.
     private let bytesMax: Int
 
-    init(of usage: any PageUsage, bytesMax: Int) { (self.usage, self.bytesMax) = (usage, bytesMax) }
+    init(of usage: any PageUsage, bytesMax: Int) {
+        self.usage = usage
+        self.bytesMax = bytesMax
+    }
 
     /// Whether writes have to wait for a checkpoint, or until the readers of old states are canceled.
     var isFull: Bool {

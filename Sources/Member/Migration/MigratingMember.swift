@@ -13,15 +13,18 @@ package struct MigratingMember {
 
     /// - Parameter members: the members according to etcd's log.
     package init(identity: Identity, members: [MemberRow]) {
-        (self.identity, self.members) = (identity, members)
+        self.identity = identity
+        self.members = members
     }
 
     /// The response to a member that starts with --initial-cluster.
     package var response: BootstrapResponse {
         var response = BootstrapResponse.empty
-        (response.clusterID, response.responderID) = (identity.clusterID, identity.member.rawValue)
+        response.clusterID = identity.clusterID
+        response.responderID = identity.member.rawValue
         response.members = members.map(WireMember.init)
-        (response.mayBeStale, response.isMigrating) = (true, true)
+        response.mayBeStale = true
+        response.isMigrating = true
         return response
     }
 
@@ -29,8 +32,11 @@ package struct MigratingMember {
     package var participantResponse: ParticipantResponse {
         let own = members.first { $0.member == identity.member }
         return .with {
-            ($0.state, $0.hasNoLeader, $0.clusterID) = (.running, true, identity.clusterID)
-            ($0.name, $0.peerURLs) = (own?.name ?? "", own?.peerURLs ?? [])
+            $0.state = .running
+            $0.hasNoLeader = true
+            $0.clusterID = identity.clusterID
+            $0.name = own?.name ?? ""
+            $0.peerURLs = own?.peerURLs ?? []
         }
     }
 }

@@ -139,7 +139,8 @@ package struct MigrationState: Equatable, Sendable {
             guard let ballot = UInt64(values[0]), let vote = UInt64(values[1], radix: 16) else {
                 return false
             }
-            (self.ballot, self.vote) = (ballot, MemberID(vote))
+            self.ballot = ballot
+            self.vote = MemberID(vote)
         case ("pages", 3):
             guard let ballot = UInt64(values[0]), let byteCount = UInt64(values[1]),
                 MigrationImage.isDigest(values[2])

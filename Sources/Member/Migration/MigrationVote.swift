@@ -274,7 +274,8 @@ package struct MigrationVote: Sendable {
         by request: MigrationRequest, at now: Tick
     ) -> MigrationResponse.Rejection? {
         guard phase == .preCandidate else { return .promised }
-        let (own, theirs) = (Self.rank(state), Self.rank(request))
+        let own = Self.rank(state)
+        let theirs = Self.rank(request)
         guard isUpToDate(request) else { return .ahead }
         let defersToSender =
             own < theirs || identity.member < request.sender || !voters.contains(identity.member)
@@ -313,7 +314,8 @@ package struct MigrationVote: Sendable {
 
     private mutating func follow(_ member: MemberID, ballot: UInt64, at now: Tick) {
         if ballot > state.ballot { pendingFetch = nil }
-        (state.ballot, state.vote) = (ballot, member)
+        state.ballot = ballot
+        state.vote = member
         ballotSeen = max(ballotSeen, ballot)
         votes = []
         phase = .following(member, until: now.advanced(milliseconds: randomizedTimeout()))
@@ -344,7 +346,8 @@ package struct MigrationVote: Sendable {
         switch phase {
         case .preCandidate:
             ballotSeen += 1
-            (state.ballot, state.vote) = (ballotSeen, identity.member)
+            state.ballot = ballotSeen
+            state.vote = identity.member
             votes = [identity.member]
             phase = .candidate(until: now.advanced(milliseconds: randomizedTimeout()))
             advance(at: now)

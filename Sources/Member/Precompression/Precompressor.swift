@@ -31,7 +31,9 @@ package final class Precompressor: Sendable {
         of identity: Identity, status: SharedStatus, budget: MemoryBudget,
         schedule: @escaping @Sendable (@escaping @Sendable () -> Void) -> Void
     ) {
-        (member, self.status, self.schedule) = (identity.member, status, schedule)
+        member = identity.member
+        self.status = status
+        self.schedule = schedule
         account = WaitingValue.Account(bytesMax: budget.precompressedBytes)
     }
 

@@ -25,7 +25,8 @@ final class WaitingValue: Sendable {
 
     /// Returns nil if the account has no space left.
     init?(_ value: Bytes, _ account: Account) {
-        (self.value, self.account) = (value, account)
+        self.value = value
+        self.account = account
         // A failed initializer runs `deinit` too.
         let remaining = account.remaining.subtract(value.count, ordering: .relaxed).newValue
         guard remaining >= 0 else { return nil }

@@ -41,7 +41,8 @@ struct QuorumFirst {
         let areFastestUsable =
             followers == self.followers && fastest.count == neededCount
             && fastest.allSatisfy { member in messages.contains { $0.to == member } }
-        (self.position, self.followers) = (position, followers)
+        self.position = position
+        self.followers = followers
         credit = min(credit + 1, Self.creditMax)
         broadcastsSinceTrial += 1
         guard hasCredit, broadcastsSinceTrial < Self.trialInterval, areFastestUsable else {
@@ -56,7 +57,9 @@ struct QuorumFirst {
     }
 
     private mutating func beginTrial() {
-        (trial, fastest, broadcastsSinceTrial) = (position, [], 0)
+        trial = position
+        fastest = []
+        broadcastsSinceTrial = 0
     }
 
     mutating func noteResponse(from member: MemberID, at position: UInt64) {
@@ -84,6 +87,7 @@ struct QuorumFirst {
     }
 
     mutating func dropHeld() {
-        (held, deadline) = ([], nil)
+        held = []
+        deadline = nil
     }
 }

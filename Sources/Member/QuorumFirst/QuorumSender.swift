@@ -107,7 +107,8 @@ final class QuorumSender: ReplicaPart {
 
     /// Drops the held messages of a leader that steps down, and sends its delayed responses.
     func stopLeading() {
-        (writeQuorum, readQuorum) = (QuorumFirst(), QuorumFirst())
+        writeQuorum = QuorumFirst()
+        readQuorum = QuorumFirst()
         sendDelayedResponses()
     }
 

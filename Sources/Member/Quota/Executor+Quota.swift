@@ -186,7 +186,10 @@ extension Executor {
                     var limits = rule.limits.inForce(isStoreFilling: isStoreFilling)
                     // A partial count of bytes is a lower bound, which can refuse a write but gives no baseline. A
                     // partial count of keys or current bytes may include deleted keys.
-                    if !rule.isCounted { (limits.keysMax, limits.currentBytesMax) = (0, 0) }
+                    if !rule.isCounted {
+                        limits.keysMax = 0
+                        limits.currentBytesMax = 0
+                    }
                     let baselines = (
                         rule.isCounted ? limits.baseline(of: .bytes, in: account.usage) : 0,
                         limits.baseline(of: .currentBytes, in: account.usage)

@@ -17,7 +17,9 @@ final class CountedRule {
     fileprivate var recent: CachedAccount?
 
     init(_ limits: QuotaRule, id: Int64, gap: Range<Int64>) {
-        (self.limits, self.id, self.gap) = (limits, id, gap)
+        self.limits = limits
+        self.id = id
+        self.gap = gap
     }
 
     var isCounted: Bool { gap.isEmpty }
@@ -34,7 +36,8 @@ final class CachedAccount {
     var newHistory: (revision: Int64, bytes: Int64) = (0, 0)
 
     fileprivate init(ruleID: Int64, usage: QuotaAccount) {
-        (self.ruleID, self.usage) = (ruleID, usage)
+        self.ruleID = ruleID
+        self.usage = usage
     }
 }
 
@@ -132,7 +135,10 @@ final class QuotaAccounts {
         }
         dirty = []
         guard isCacheFull else { return }
-        for rule in rules { (rule.recent, rule.accounts) = (nil, [:]) }
+        for rule in rules {
+            rule.recent = nil
+            rule.accounts = [:]
+        }
         cachedCount = 0
     }
 }

@@ -44,8 +44,10 @@ extension QuotaLedger {
                 )
             }
             return .with {
-                ($0.rule, $0.isCounting) = (rule.limits, !rule.isCounted)
-                ($0.isStoreFilling, $0.hasCurrentBytes) = (isStoreFilling, hasCurrentBytes)
+                $0.rule = rule.limits
+                $0.isCounting = !rule.isCounted
+                $0.isStoreFilling = isStoreFilling
+                $0.hasCurrentBytes = hasCurrentBytes
                 $0.accounts = ordered.prefix(count).map(\.account)
             }
         }

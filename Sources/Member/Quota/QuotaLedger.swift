@@ -97,7 +97,8 @@ final class QuotaLedger {
         guard accounts.rules.contains(where: { $0.limits.hasScope(of: scope) }) else { return }
         try accounts.writeBack()
         accounts.setRules(accounts.rules.filter { !$0.limits.hasScope(of: scope) })
-        (progress.hasObsoleteRows, obsoleteID) = (true, 0)
+        progress.hasObsoleteRows = true
+        obsoleteID = 0
         try storeRules()
     }
 
@@ -110,15 +111,19 @@ final class QuotaLedger {
 
     private func restart(_ rules: [QuotaRule]) throws(StorageError) {
         accounts.setRules(try uncounted(rules))
-        (progress.hasObsoleteRows, obsoleteID) = (true, 0)
-        (mustStore, hasWork) = (true, true)
+        progress.hasObsoleteRows = true
+        obsoleteID = 0
+        mustStore = true
+        hasWork = true
     }
 
     #if SIMULATION
         /// Makes a new ledger count and store nothing, and leaves the stored rules and counts as they are.
         func ignoreRules() {
             accounts.setRules([])
-            (mustStore, hasWork, unstored) = (false, false, (0, 0))
+            mustStore = false
+            hasWork = false
+            unstored = (0, 0)
         }
     #endif
 
@@ -250,7 +255,10 @@ final class QuotaLedger {
         throws(StorageError) -> Difference
     {
         var added = Difference(bytes: QuotaRule.bytes(ofKey: key, value: value ?? 0))
-        if value != nil { (added.keys, added.currentBytes) = (1, added.bytes) }
+        if value != nil {
+            added.keys = 1
+            added.currentBytes = added.bytes
+        }
         guard previous != 0 else { return added }
         try changes.with(changeAt: previous) { (change) throws(StorageError) in
             guard change.isLive else { return }
@@ -269,10 +277,8 @@ final class QuotaLedger {
 
     /// Counts more of the history, or else removes obsolete rows, for about as long as `limit` key changes take.
     func step(limit: Int, pageLoadsMax: Int) throws(StorageError) {
-        let (loadsEnd, cachedEnd) = (
-            connection.pageLoads + pageLoadsMax,
-            accounts.cachedCount + limit / Self.changesPerAccount
-        )
+        let loadsEnd = connection.pageLoads + pageLoadsMax
+        let cachedEnd = accounts.cachedCount + limit / Self.changesPerAccount
         var rowsLeft = limit * Self.rowsPerChange
         func spend(rows: Int) -> Bool {
             rowsLeft -= rows
@@ -320,7 +326,8 @@ final class QuotaLedger {
         }
         try hasRules || hasWork
             ? meta.set(.quotaProgress, to: progress.encoded()) : meta.remove(.quotaProgress)
-        (mustStore, unstored) = (false, (0, 0))
+        mustStore = false
+        unstored = (0, 0)
     }
 
     private func writeBack() throws(StorageError) {

@@ -22,7 +22,8 @@ package struct QuotaRules: FieldMessage {
                 .sorted { $0.precedes($1) }
         }
         set {
-            (basic, extended) = (newValue.filter { !$0.isExtended }, newValue.filter(\.isExtended))
+            basic = newValue.filter { !$0.isExtended }
+            extended = newValue.filter(\.isExtended)
         }
     }
 

@@ -23,12 +23,13 @@ extension ChangesResponse {
         let standby = try StandbyRecord(storedOn: reader.connection)
         if standby.phase.isReadOnly { sourceClusterID = standby.sourceClusterID }
         let record = try ArchiveRecord(storedOn: reader.connection)
-        (timeline, archive, rollbackSecond) = (
-            record.timeline, record.location, record.rollbackSecond
-        )
+        timeline = record.timeline
+        archive = record.location
+        rollbackSecond = record.rollbackSecond
         if request.second != 0 {
             let found = try times.lookUp(min(max(request.second, 0), 1 << 48))
-            (earliest, latest) = (found.revisions.lowerBound, found.revisions.upperBound)
+            earliest = found.revisions.lowerBound
+            latest = found.revisions.upperBound
             labeled = found.labeled ?? 0
         }
         second = try times.second(of: request.revision) ?? 0
@@ -47,7 +48,8 @@ extension ChangesResponse {
         let cursor = try ChangeCursor(reader: reader, from: start)
         defer { cursor.close() }
         let bound = reader.stepBudget
-        var (rows, keyBytes) = (0, 0)
+        var rows = 0
+        var keyBytes = 0
         while try cursor.next(), cursor.revision.main <= request.through {
             if rows > 0,
                 rows >= Self.rowsPerPageMax || keyBytes >= Self.keyBytesPerPageMax
@@ -56,12 +58,14 @@ extension ChangesResponse {
                 position = cursor.revision.rawValue
                 return
             }
-            (rows, keyBytes) = (rows + 1, keyBytes + cursor.key.count)
+            rows = rows + 1
+            keyBytes = keyBytes + cursor.key.count
             guard bounds.contains(Bytes(Array(cursor.key))) else { continue }
             let version = cursor.record.version
             let change = RevisionChanges.with {
                 $0.revision = cursor.revision.main
-                ($0.deleted, $0.created) = (version == 0 ? 1 : 0, version == 1 ? 1 : 0)
+                $0.deleted = version == 0 ? 1 : 0
+                $0.created = version == 1 ? 1 : 0
                 $0.changed = version > 1 ? 1 : 0
                 $0.prefix = Bytes(Array(cursor.key.prefix(Self.prefixBytesMax)))
                 $0.isPartial = cursor.key.count > Self.prefixBytesMax

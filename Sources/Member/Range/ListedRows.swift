@@ -36,7 +36,8 @@ struct ListedRows {
     private(set) var isTruncated = false
 
     init(_ request: RangeRequest, revisionsMax: Int) {
-        (self.request, self.revisionsMax) = (request, revisionsMax)
+        self.request = request
+        self.revisionsMax = revisionsMax
         rowsMax = request.limit > 0 ? Int(request.limit) : .max
     }
 
@@ -94,7 +95,8 @@ struct ListedRows {
         case .value:
             let values = values
             items.sort { left, right in
-                let (a, b) = (values[Int(left.ordinal)], values[Int(right.ordinal)])
+                let a = values[Int(left.ordinal)]
+                let b = values[Int(right.ordinal)]
                 if a == b { return left.ordinal < right.ordinal }
                 return Bytes(a) < Bytes(b) ? !descending : descending
             }
@@ -115,7 +117,9 @@ struct ListedRows {
         sortAndCut()
         byteCount = items.reduce(0) { $0 + Int($1.size) }
         revisions = items.map(\.revision)
-        (items, values, valueBytes) = ([], [], 0)
+        items = []
+        values = []
+        valueBytes = 0
     }
 
     var hasMore: Bool { position < revisions.count || rowsToRescan != nil }
@@ -162,12 +166,15 @@ struct ListedRows {
             guard request.keeps(cursor.record) else { continue }
             guard found.count < min(revisionsMax, RangeLimits.rowsPerStep / 5) else {
                 rowsToRescan = (Bytes(Array(cursor.key)), count - found.count)
-                (revisions, position) = (found, 0)
+                revisions = found
+                position = 0
                 return
             }
             found.append(cursor.record.revision)
         }
         guard found.count == count else { throw RangeOperation.missingChangeError }
-        (revisions, position, rowsToRescan) = (found, 0, nil)
+        revisions = found
+        position = 0
+        rowsToRescan = nil
     }
 }

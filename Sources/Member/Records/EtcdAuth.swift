@@ -157,7 +157,8 @@ extension WirePermission {
     package init(_ row: AuthPermissionRow) {
         self = .with {
             $0.kind = Int32(truncatingIfNeeded: row.kind.rawValue)
-            ($0.key, $0.rangeEnd) = (Bytes(row.key), Bytes(row.rangeEnd))
+            $0.key = Bytes(row.key)
+            $0.rangeEnd = Bytes(row.rangeEnd)
         }
     }
 }

@@ -89,7 +89,10 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
             while let sample = samples.last, sample.index >= index { samples.removeLast() }
         }
         // After a gap, such as one that a snapshot leaves, the outline starts over.
-        if index > last + 1 { (spans, samples) = ([], []) }
+        if index > last + 1 {
+            spans = []
+            samples = []
+        }
         last = index
         if let checksum { samples.append(Sample(index: index, checksum: UInt64(checksum))) }
         if samples.count == Self.samplesMax { thinOut() }
@@ -167,9 +170,11 @@ package struct EtcdLogOutline: FieldMessage, Hashable {
     private func newestSamples(
         with other: EtcdLogOutline, through index: UInt64
     ) -> (Sample, Sample)? {
-        var (position, otherPosition) = (samples.count - 1, other.samples.count - 1)
+        var position = samples.count - 1
+        var otherPosition = other.samples.count - 1
         while position >= 0, otherPosition >= 0 {
-            let (own, their) = (samples[position], other.samples[otherPosition])
+            let own = samples[position]
+            let their = other.samples[otherPosition]
             if own.index == their.index, own.index <= index { return (own, their) }
             if own.index >= their.index { position -= 1 }
             if their.index >= own.index { otherPosition -= 1 }

@@ -27,12 +27,14 @@ struct ProposedBatch {
 
         init(to origin: RequestOrigin, _ outcome: RequestOutcome, mayHaveChangedState: Bool = false)
         {
-            (self.origin, content) = (origin, .outcome(outcome))
+            self.origin = origin
+            content = .outcome(outcome)
             self.mayHaveChangedState = mayHaveChangedState
         }
 
         init(to origin: RequestOrigin, renewing lease: Int64) {
-            (self.origin, content) = (origin, .renewed(lease))
+            self.origin = origin
+            content = .renewed(lease)
         }
 
         var byteCount: Int {
@@ -224,7 +226,10 @@ struct BatchPipeline {
 
     /// Drops all batches and orphans, and returns their pending responses so that the caller can fail them.
     mutating func takeResponses() -> [ProposedBatch.Response] {
-        defer { (orphans, batches) = ([], []) }
+        defer {
+            orphans = []
+            batches = []
+        }
         return (orphans + batches).flatMap(\.responses)
     }
 

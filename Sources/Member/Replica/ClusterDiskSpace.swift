@@ -18,7 +18,8 @@ struct ClusterDiskSpace {
     private(set) var canCommit = true
 
     init(of own: MemberID, _ space: DiskSpaceMonitor) {
-        (self.own, self.space) = (own, space)
+        self.own = own
+        self.space = space
     }
 
     var isLocalDiskFull: Bool { space.isFull }

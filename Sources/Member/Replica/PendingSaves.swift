@@ -22,8 +22,11 @@ struct PendingSaves {
         init(
             ticket: LogTicket, number: SaveNumber, byteCount: Int, last: LogIndex, requestedAt: Tick
         ) {
-            (self.ticket, self.number, self.last) = (ticket, number, last)
-            (self.byteCount, self.requestedAt) = (byteCount, requestedAt)
+            self.ticket = ticket
+            self.number = number
+            self.last = last
+            self.byteCount = byteCount
+            self.requestedAt = requestedAt
         }
     }
 

@@ -12,7 +12,8 @@ struct RaftTicker {
     ///   - milliseconds: the tick interval.
     ///   - lateMilliseconds: if a tick is overdue by more than this, the process is assumed to have been paused.
     init(milliseconds: UInt64, lateMilliseconds: UInt64) {
-        (self.milliseconds, self.lateMilliseconds) = (milliseconds, lateMilliseconds)
+        self.milliseconds = milliseconds
+        self.lateMilliseconds = lateMilliseconds
     }
 
     mutating func start(now: Tick) { next = now }

@@ -180,7 +180,8 @@ extension Replica {
     private func runAndCharge(
         _ request: ReplicaRequest, on executor: Executor, responses: inout [ProposedBatch.Response]
     ) throws(RequestFailure) {
-        let (work, began) = (executor.workInBatch, output.turnMilliseconds.total)
+        let work = executor.workInBatch
+        let began = output.turnMilliseconds.total
         defer {
             let counted = (executor.workInBatch - work) * ReplicaLimits.microsecondsPerChange
             // The clock counts whole milliseconds, so even the shortest request may see it advance by one.

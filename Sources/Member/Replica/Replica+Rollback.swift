@@ -68,7 +68,8 @@ extension Replica {
             if due.defragments { background.abandonDefragmentation() }
             // The background work may be at fault. Retry the requests, the first in its own batch to ensure progress.
             backlog.putBack(requests, isolating: 1)
-            (requests, responses) = ([], [])
+            requests = []
+            responses = []
         }
         output.report(.requestFailed(error))
         status.requests.countFailedProposals(requests.count)

@@ -73,8 +73,10 @@ struct ConnectionUsage {
     /// Records the time that a request took.
     mutating func charge(_ request: ReplicaRequest, microseconds: Int) {
         if accounts.count >= Self.accountsMax { forgetIdleHalf() }
-        let (connection, nominal) = (Connection(of: request), request.nominalMicroseconds)
-        let (microseconds, round) = (max(microseconds, nominal), round)
+        let connection = Connection(of: request)
+        let nominal = request.nominalMicroseconds
+        let microseconds = max(microseconds, nominal)
+        let round = round
         let isLight = request.isLight
         func charge(_ account: inout Account) -> Bool {
             account.advance(to: round)
@@ -106,7 +108,8 @@ struct ConnectionUsage {
         var projected: [Connection: Account] = [:]
         var ranks: [(microseconds: Int, since: UInt64, index: Int)] = []
         for index in indexes {
-            let (connection, isLight) = (Connection(of: requests[index]), requests[index].isLight)
+            let connection = Connection(of: requests[index])
+            let isLight = requests[index].isLight
             var account = projected[connection] ?? currentAccount(of: connection)
             var flow = account[isLight: isLight]
             flow.microseconds += flow.slowdown * requests[index].nominalMicroseconds

@@ -359,7 +359,8 @@ struct ForwardTable {
 
     /// Changes the request with this sequence, or every request if it is nil.
     private mutating func update(_ sequence: UInt64? = nil, _ change: (inout Sent) -> Void) {
-        var (deadlines, untracedCount) = (EarliestDeadline(), 0)
+        var deadlines = EarliestDeadline()
+        var untracedCount = 0
         if sequence != nil { deadlines.add(nextDeadline) }
         sent.update(sequence) { found in
             let wasTraceable = found.isTraceable
@@ -423,8 +424,14 @@ struct ForwardTable {
     mutating func removeAll() -> [RequestOrigin] {
         let origins = sent.values.map(\.request.origin) + heldResponses.map(\.request.origin)
         sent = SequenceTable(first: sent.next)
-        (heldResponses, unacknowledgedFrames, byteCount, heldBytes) = ([], [], 0, 0)
-        (target.count, target.byteCount, traceableCount, bypassCount) = (0, 0, 0, 0)
+        heldResponses = []
+        unacknowledgedFrames = []
+        byteCount = 0
+        heldBytes = 0
+        target.count = 0
+        target.byteCount = 0
+        traceableCount = 0
+        bypassCount = 0
         bypassCountsByConnection = [:]
         return origins
     }

@@ -47,7 +47,10 @@ package struct ForwardedResponse: Sendable {
         sequence: UInt64, index: LogIndex, content: RequestOutcome,
         sent: SenderState = SenderState()
     ) {
-        (self.sequence, self.index, self.content, self.sent) = (sequence, index, content, sent)
+        self.sequence = sequence
+        self.index = index
+        self.content = content
+        self.sent = sent
     }
 
     var byteCount: Int {

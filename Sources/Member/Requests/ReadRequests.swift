@@ -192,7 +192,9 @@ struct ReadRequests {
 
     mutating func removeAll() -> [ReadWaiter] {
         let all = indexed.flatMap(\.waiters) + rounds.flatMap(\.waiters) + waiting
-        (indexed, rounds, waiting) = ([], [], [])
+        indexed = []
+        rounds = []
+        waiting = []
         return all
     }
 }

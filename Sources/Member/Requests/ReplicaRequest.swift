@@ -14,7 +14,9 @@ package struct CallTicket: Hashable, Sendable {
     package let generation: UInt32
 
     package init(loop: Int32, slot: UInt32, generation: UInt32) {
-        (self.loop, self.slot, self.generation) = (loop, slot, generation)
+        self.loop = loop
+        self.slot = slot
+        self.generation = generation
     }
 }
 

@@ -50,7 +50,9 @@ struct RequestQueue {
     /// Takes an array as the queue's contents without copying it; the queue must be empty.
     mutating func fill(with requests: [ReplicaRequest]) {
         precondition(isEmpty, "\(count) requests wait already")
-        (items, start, retainedBytes) = (requests, 0, 0)
+        items = requests
+        start = 0
+        retainedBytes = 0
         for request in requests { note(request) }
     }
 
@@ -72,7 +74,8 @@ struct RequestQueue {
 
     /// Takes requests until a limit is reached or a membership change is next; an isolated request is taken alone.
     mutating func takeBatch(countMax: Int, bytesMax: Int) -> Batch {
-        var (end, bytes) = (start, 0)
+        var end = start
+        var bytes = 0
         let last = start + min(count, !isEmpty && items[start].isIsolated ? 1 : countMax)
         while end < last, bytes < bytesMax, !items[end].body.kind.changesMembers,
             end == start || !items[end].isIsolated
@@ -128,7 +131,8 @@ struct RequestQueue {
     /// Moves the requests at `indexes` to the front, in that order; the others keep theirs.
     private mutating func moveFirst(_ indexes: ArraySlice<Int>) {
         items = indexes.map { items[$0] } + requests(except: indexes)
-        (start, retainedBytes) = (0, 0)
+        start = 0
+        retainedBytes = 0
     }
 
     private func requests(except indexes: ArraySlice<Int>) -> [ReplicaRequest] {
@@ -152,7 +156,8 @@ struct RequestQueue {
         for request in requests { note(request) }
         items.replaceSubrange(..<start, with: requests)
         for index in 0..<isolatedCount { items[index].isIsolated = true }
-        (start, retainedBytes) = (0, 0)
+        start = 0
+        retainedBytes = 0
     }
 
     mutating func takeAll() -> [ReplicaRequest] {
@@ -173,7 +178,8 @@ struct RequestQueue {
         let expired = items.filter { $0.expires <= now }
         items.removeAll { $0.expires <= now }
         for request in expired { forget(request) }
-        (start, retainedBytes) = (0, 0)
+        start = 0
+        retainedBytes = 0
         return expired
     }
 
@@ -193,7 +199,8 @@ struct RequestQueue {
             forget(items[index])
         }
         items = requests(except: sent[...])
-        (start, retainedBytes) = (0, 0)
+        start = 0
+        retainedBytes = 0
     }
 
     private mutating func note(_ request: ReplicaRequest) {
@@ -210,10 +217,12 @@ struct RequestQueue {
     private mutating func compact() {
         if start == items.count {
             items.removeAllForReuse()
-            (start, retainedBytes) = (0, 0)
+            start = 0
+            retainedBytes = 0
         } else if retainedBytes > Self.retainedBytesMax {
             items.removeFirst(start)
-            (start, retainedBytes) = (0, 0)
+            start = 0
+            retainedBytes = 0
         }
     }
 }

@@ -24,7 +24,9 @@ final class VoteManager: ReplicaPart {
     private var probe = PersistenceProbe()
 
     init(_ context: ReplicaContext, members: MemberTracker, monitor: HealthMonitor) {
-        (self.context, self.members, self.monitor) = (context, members, monitor)
+        self.context = context
+        self.members = members
+        self.monitor = monitor
     }
 
     func neverVotes(_ member: MemberID) -> Bool { voting(of: member) == .never }

@@ -13,7 +13,8 @@ package struct DeletionGauge {
     /// Allows half of an ordinary request's limits, because it can neither try the deletion nor see the newest keys.
     package init(_ budget: MemoryBudget) {
         let limits = RequestLimits(budget, changesMax: .max)
-        (keyCount, byteCount) = (limits.deletionsMax / 2, limits.deletedBytesMax / 2)
+        keyCount = limits.deletionsMax / 2
+        byteCount = limits.deletedBytesMax / 2
     }
 
     private var fits: Bool { keyCount >= 0 && byteCount >= 0 }
@@ -40,7 +41,8 @@ package struct DeletionGauge {
     }
 
     private mutating func charge(_ key: UnsafeRawBufferPointer) {
-        (keyCount, byteCount) = (keyCount - 1, byteCount - key.count - RequestLimits.rowBytes)
+        keyCount = keyCount - 1
+        byteCount = byteCount - key.count - RequestLimits.rowBytes
     }
 
     private mutating func charge(_ operations: [RequestOp], _ keys: KeyReader) throws(StorageError)

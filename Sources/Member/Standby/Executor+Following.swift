@@ -46,7 +46,8 @@ extension Executor {
         case .events: preconditionFailure("events can be refused, so `run` applies them")
         case .beginCopy(let revision, let second, let backup):
             if standby.phase != .copying {
-                (standby.gapSecond, standby.gapBackup) = (second, backup)
+                standby.gapSecond = second
+                standby.gapBackup = backup
             }
             try beginCopy(compacted: revision)
         case .erase:
@@ -62,7 +63,9 @@ extension Executor {
             if compacted > 0 { try restartCompaction() }
             standby.enter(.following)
             if standby.sourceClusterID != clusterID { standby.memberURLs = [] }
-            (standby.sourceClusterID, standby.sourceTerm, standby.sourceIndex) = (clusterID, 0, 0)
+            standby.sourceClusterID = clusterID
+            standby.sourceTerm = 0
+            standby.sourceIndex = 0
         case .leases(let rows, let removed):
             for row in rows { try store(row) }
             for id in removed { try removeIfUnused(lease: id) }
@@ -75,22 +78,25 @@ extension Executor {
                 // Equal auth revisions prove nothing across a restore or a switch, so copy the users again.
                 standby.authRevision = 0
             }
-            (standby.source, standby.sourceClusterID, standby.sourceTerm) = (
-                source, clusterID, term
-            )
+            standby.source = source
+            standby.sourceClusterID = clusterID
+            standby.sourceTerm = term
         case .compared(let second):
-            (standby.comparedRevision, standby.comparedSecond) = (keys.revision, second)
+            standby.comparedRevision = keys.revision
+            standby.comparedSecond = second
             standby.needsComparison = false
         case .members(let urls): standby.memberURLs = urls
         case .reachability(let isReached):
-            (standby.unreachableTerm, standby.volunteer) = (isReached ? 0 : batch.term.rawValue, 0)
+            standby.unreachableTerm = isReached ? 0 : batch.term.rawValue
+            standby.volunteer = 0
         case .largestWrite(let bytes, let puts):
             standby.writeBytesMax = max(standby.writeBytesMax, bytes)
             standby.putsMax = max(standby.putsMax, puts)
         case .passBarrier(let number): standby.passedBarrier = number
         case .stop(let reason, let revision):
             standby.enter(.stopped)
-            (standby.stopReason, standby.stopRevision) = (reason, revision)
+            standby.stopReason = reason
+            standby.stopRevision = revision
             standby.refuseTask(reason)
         case .finishTask(let task): try finish(task)
         case .strayWrite(let revision): standby.strayRevision = revision
@@ -110,7 +116,8 @@ extension Executor {
         allowForHeldRenewals()
         standby.task = task
         standby.task.isFinished = true
-        (standby.task.revision, standby.task.milliseconds) = (keys.revision, now.milliseconds)
+        standby.task.revision = keys.revision
+        standby.task.milliseconds = now.milliseconds
         if task.hasSucceeded(.startRelay) { standby.relay.isOn = true }
         if task.hasSucceeded(.cutOver) { try promote() }
     }
@@ -144,7 +151,9 @@ extension Executor {
                 try storing { () throws(StorageError) in try store(row) }
             }
             let request = PutRequest.with {
-                ($0.key, $0.value, $0.lease) = (change.key, change.value, expected.lease)
+                $0.key = change.key
+                $0.value = change.value
+                $0.lease = expected.lease
             }
             try put(request, header: .empty, into: &unused)
             unused.removeAll()
@@ -158,7 +167,8 @@ extension Executor {
         if standby.phase != .copying {
             try beginTimeline()
             standby.gapStart = keys.revision
-            (standby.comparedRevision, standby.comparedSecond) = (0, 0)
+            standby.comparedRevision = 0
+            standby.comparedSecond = 0
         }
         standby.enter(.copying)
         try jump(to: max(keys.revision, revision))
@@ -204,7 +214,8 @@ extension Executor {
     private func replaceUsers(with source: EtcdAuth) throws(StorageError) {
         standby.authRevision = source.revision
         let hashes = Dictionary(source.users.map { ($0.name, $0.hash) }) { first, _ in first }
-        let (old, connection) = (auth, keys.reader.connection)
+        let old = auth
+        let connection = keys.reader.connection
         var users = source.sorted
         guard
             users.isEnabled != old.isEnabled || users.users != old.users || users.roles != old.roles
@@ -226,7 +237,8 @@ extension Executor {
 extension EtcdAuth {
     /// Whether a store has exactly these users, passwords and roles.
     package func equals(usersOn connection: Connection) throws(StorageError) -> Bool {
-        let (ours, theirs) = (try EtcdAuth(on: connection).sorted, sorted)
+        let ours = try EtcdAuth(on: connection).sorted
+        let theirs = sorted
         return (ours.isEnabled, ours.users, ours.roles) == (
             theirs.isEnabled, theirs.users, theirs.roles
         )

@@ -49,8 +49,11 @@ extension Executor {
         guard !standby.rollback.isActive else { return true }
         let former = standby.rollback
         standby.rollback = .with {
-            ($0.number, $0.stage, $0.clusterID) = (former.number + 1, .waiting, former.clusterID)
-            ($0.keptAfter, $0.limitMilliseconds) = (max(0, compacted), request.limitMilliseconds)
+            $0.number = former.number + 1
+            $0.stage = .waiting
+            $0.clusterID = former.clusterID
+            $0.keptAfter = max(0, compacted)
+            $0.limitMilliseconds = request.limitMilliseconds
         }
         return true
     }
@@ -69,8 +72,10 @@ extension Executor {
 
     func endRollback(_ reason: String) {
         allowForHeldRenewals()
-        (standby.rollback.stage, standby.rollback.reason) = (.none, reason)
-        (standby.unreachableTerm, standby.volunteer) = (0, 0)
+        standby.rollback.stage = .none
+        standby.rollback.reason = reason
+        standby.unreachableTerm = 0
+        standby.volunteer = 0
         standby.refuseTask(reason)
     }
 
@@ -85,7 +90,8 @@ extension Executor {
     /// In a rollback, responds with the leases that were renewed since the task began.
     func hold(for task: UInt64) throws(StorageError) -> [UInt8] {
         guard standby.relays || standby.rollback.isActive else { return [] }
-        (standby.relay.hold, standby.rollback.writesPerSecond) = (task, 0)
+        standby.relay.hold = task
+        standby.rollback.writesPerSecond = 0
         let began = Tick(milliseconds: exchange(&standby.task.milliseconds, with: now.milliseconds))
         leases.unshareAll()
         guard standby.rollback.isActive else { return [] }
@@ -115,15 +121,19 @@ extension Executor {
         try finish(decision.task)
         standby.enter(.following)
         standby.rollback.switchedRevision = keys.revision
-        (standby.rollback.stage, standby.relay) = (.none, .with { $0.isOn = true })
-        (standby.source, standby.sourceClusterID) = (decision.source, decision.header.clusterID)
-        (standby.sourceTerm, standby.sourceIndex, standby.memberURLs) = (
-            decision.header.raftTerm, 0, []
-        )
-        (standby.promotedRevision, standby.strayRevision, standby.witness.revision) = (
-            0, 0, keys.revision
-        )
-        (standby.comparedRevision, standby.comparedSecond) = (keys.revision, decision.second)
-        (standby.authRevision, standby.usersSecond) = (decision.authRevision, decision.second)
+        standby.rollback.stage = .none
+        standby.relay = .with { $0.isOn = true }
+        standby.source = decision.source
+        standby.sourceClusterID = decision.header.clusterID
+        standby.sourceTerm = decision.header.raftTerm
+        standby.sourceIndex = 0
+        standby.memberURLs = []
+        standby.promotedRevision = 0
+        standby.strayRevision = 0
+        standby.witness.revision = keys.revision
+        standby.comparedRevision = keys.revision
+        standby.comparedSecond = decision.second
+        standby.authRevision = decision.authRevision
+        standby.usersSecond = decision.second
     }
 }

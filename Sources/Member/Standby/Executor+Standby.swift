@@ -51,9 +51,9 @@ extension Executor {
         if request.action != .read { try refuseIfCorrupt() }
         let isAccepted = try changingStandby { () throws(StorageError) in try perform(request) }
         return StandbyResponse.with {
-            ($0.header, $0.record, $0.isAccepted) = (
-                header(revision: keys.revision), standby, isAccepted
-            )
+            $0.header = header(revision: keys.revision)
+            $0.record = standby
+            $0.isAccepted = isAccepted
         }.encoded()
     }
 
@@ -96,7 +96,9 @@ extension Executor {
             standby.rollback.writesPerSecond = 0
             let number = standby.task.number + 1
             standby.task = .with {
-                ($0.number, $0.term, $0.request) = (number, batch.term.rawValue, request)
+                $0.number = number
+                $0.term = batch.term.rawValue
+                $0.request = request
                 $0.milliseconds = now.milliseconds
             }
         case (.promote, .following) where !standby.relays && isCheckedForPromotion: try promote()
@@ -115,9 +117,14 @@ extension Executor {
             if standby.rollback.isActive { endRollback("the cluster was demoted") }
             standby.enter(.demoted)
             standby.task.term = 0
-            (standby.promotedRevision, standby.strayRevision, standby.sourceClusterID) = (0, 0, 0)
-            (standby.sourceTerm, standby.sourceIndex, standby.memberURLs) = (0, 0, [])
-            (standby.comparedRevision, standby.comparedSecond) = (0, 0)
+            standby.promotedRevision = 0
+            standby.strayRevision = 0
+            standby.sourceClusterID = 0
+            standby.sourceTerm = 0
+            standby.sourceIndex = 0
+            standby.memberURLs = []
+            standby.comparedRevision = 0
+            standby.comparedSecond = 0
             leases.unshareAll()
         case (.cancelDemotion, .demoted):
             standby.enter(.none)
@@ -138,7 +145,8 @@ extension Executor {
 
     func promote() throws(StorageError) {
         standby.enter(.promoted)
-        (standby.promotedRevision, standby.relay) = (keys.revision, .empty)
+        standby.promotedRevision = keys.revision
+        standby.relay = .empty
         #if SIMULATION
             if StandbyBug.leasesNotRestarted.isPlanted { return }
         #endif

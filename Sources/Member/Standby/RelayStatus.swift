@@ -13,7 +13,8 @@ package struct RelayCondition: Equatable, Sendable {
         package let sent: Tick
 
         package init(_ endpoint: EndpointURL, sent: Tick) {
-            (self.endpoint, self.sent) = (endpoint, sent)
+            self.endpoint = endpoint
+            self.sent = sent
         }
     }
 

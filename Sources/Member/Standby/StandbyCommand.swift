@@ -12,7 +12,8 @@ package struct SourceChange: Sendable {
     package let record: KeyRecord
 
     package init(_ kv: WireKeyValue, at revision: PackedRevision) {
-        (key, value) = (kv.key, kv.value)
+        key = kv.key
+        value = kv.value
         record = KeyRecord(
             revision: revision, createRevision: kv.createRevision, version: kv.version,
             lease: kv.lease)
@@ -33,8 +34,11 @@ package struct RollbackDecision: Sendable {
         _ task: StandbyTask, source: String, header: ResponseHeader, authRevision: UInt64,
         second: Int64
     ) {
-        (self.task, self.source, self.header) = (task, source, header)
-        (self.authRevision, self.second) = (authRevision, second)
+        self.task = task
+        self.source = source
+        self.header = header
+        self.authRevision = authRevision
+        self.second = second
     }
 }
 
@@ -85,6 +89,8 @@ package struct StandbyCommand: Sendable {
     let epoch: UInt64
 
     package init(_ change: Change, term: Term, epoch: UInt64) {
-        (self.change, self.term, self.epoch) = (change, term, epoch)
+        self.change = change
+        self.term = term
+        self.epoch = epoch
     }
 }

@@ -68,12 +68,18 @@ extension StandbyRecord {
 
     /// Ends a task that a change of the phase has made obsolete.
     mutating func refuseTask(_ reason: String) {
-        if !task.isFinished { (task.isFinished, task.refusal) = (true, reason) }
+        if !task.isFinished {
+            task.isFinished = true
+            task.refusal = reason
+        }
     }
 
     mutating func enter(_ phase: Phase) {
-        (self.phase, epoch, stopReason) = (phase, epoch + 1, "")
-        (unreachableTerm, volunteer) = (0, 0)
+        self.phase = phase
+        epoch = epoch + 1
+        stopReason = ""
+        unreachableTerm = 0
+        volunteer = 0
     }
 }
 

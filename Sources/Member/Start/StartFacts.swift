@@ -91,7 +91,10 @@ package struct StartFacts: Equatable, Sendable {
         store: StoreFinding, etcd: EtcdFinding = .none, joins: Bool, source: MemberSource = .flags,
         peers: PeerFinding = .notAsked
     ) {
-        (self.store, self.etcd, self.joins) = (store, etcd, joins)
-        (self.source, self.peers) = (source, peers)
+        self.store = store
+        self.etcd = etcd
+        self.joins = joins
+        self.source = source
+        self.peers = peers
     }
 }

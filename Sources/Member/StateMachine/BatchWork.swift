@@ -26,7 +26,8 @@ struct BatchWork {
 
     mutating func begin(at counters: ReadCounters) {
         before = counters
-        (changeCount, responseBytes) = (0, 0)
+        changeCount = 0
+        responseBytes = 0
         nextHeartbeat = ReplicaLimits.changesPerHeartbeat
     }
 

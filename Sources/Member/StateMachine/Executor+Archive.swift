@@ -16,7 +16,8 @@ extension ArchiveRecord {
         self =
             stored.flatMap { $0.timeline == timeline ? $0 : nil }
             ?? .with {
-                ($0.timeline, $0.lacksInheritedArchive) = (timeline, stored?.expectsArchive == true)
+                $0.timeline = timeline
+                $0.lacksInheritedArchive = stored?.expectsArchive == true
             }
     }
 }
@@ -32,12 +33,16 @@ extension Executor {
         switch request.action {
         case .registerMemberChain: record.hasMemberChains = true
         case .register:
-            (record.location, record.chain) = (request.location, request.chain)
+            record.location = request.location
+            record.chain = request.chain
         case .recordRollback:
             record.rollbackSecond = max(record.rollbackSecond, request.rollbackSecond)
         case .check: record.checks += 1
         case .requestBase: record.baseRequests += 1
-        case .disable: (record.location, record.chain, record.hasMemberChains) = ("", "", false)
+        case .disable:
+            record.location = ""
+            record.chain = ""
+            record.hasMemberChains = false
         default: break
         }
         if [.register, .registerMemberChain, .disable].contains(request.action) {

@@ -148,7 +148,8 @@ extension Executor {
         _ request: AuthRoleRevokePermissionRequest
     ) throws(RequestFailure) {
         let row = try role(request.role.utf8Bytes)
-        let (key, rangeEnd) = (request.key.array, request.rangeEnd.array)
+        let key = request.key.array
+        let rangeEnd = request.rangeEnd.array
         guard row.permissions.contains(where: { $0.key == key && $0.rangeEnd == rangeEnd }) else {
             throw .refused(.permissionNotGranted)
         }

@@ -186,8 +186,11 @@ extension WireMember {
     /// Converts a stored member for clients; a `joining` member is shown as a voter, although it cannot vote yet.
     package init(_ row: MemberRow) {
         self = .with {
-            ($0.id, $0.name, $0.isLearner) = (row.id, row.name, row.role == .learner)
-            ($0.peerURLs, $0.clientURLs) = (row.peerURLs, row.clientURLs)
+            $0.id = row.id
+            $0.name = row.name
+            $0.isLearner = row.role == .learner
+            $0.peerURLs = row.peerURLs
+            $0.clientURLs = row.clientURLs
         }
     }
 }

@@ -98,7 +98,9 @@ extension Executor {
         {
             throw .refused(.requestTooLarge)
         }
-        var (count, keyBytes, responseBytes) = (0, 0, responseBytesSoFar)
+        var count = 0
+        var keyBytes = 0
+        var responseBytes = responseBytesSoFar
         try scan(request.bounds, values: request.prevKV ? .length : .none) { cursor in
             count += 1
             keyBytes += cursor.key.count + RequestLimits.rowBytes

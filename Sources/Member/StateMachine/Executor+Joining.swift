@@ -16,7 +16,8 @@ extension Executor {
         let old = members.first { Set($0.peerURLs) == Set(request.peerURLs) }
         if let old {
             let replacement = MemberReplaceRequest.with {
-                ($0.oldID, $0.name) = (old.id, request.name)
+                $0.oldID = old.id
+                $0.name = request.name
             }
             return try replaceMember(replacement, nonce: nonce)
         }

@@ -42,7 +42,8 @@ extension Executor {
             } else {
                 writer.putResponse(header, previous: nil)
             }
-            let (prepared, baseCount) = (precompressed.take(value), keys.baseCount)
+            let prepared = precompressed.take(value)
+            let baseCount = keys.baseCount
             let (record, former) = try request.key.withUnsafeBytes { (key) throws(StorageError) in
                 try value.withUnsafeBytes { (value) throws(StorageError) in
                     try keys.put(key, value: value, prepared: prepared, lease: lease)

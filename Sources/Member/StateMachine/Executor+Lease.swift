@@ -59,7 +59,8 @@ extension Executor {
 
     /// Refuses the revocation of a lease whose keys exceed the limits of a request.
     private func refuseIfTooLarge(lease id: Int64) throws(RequestFailure) {
-        var (count, bytes) = (0, 0)
+        var count = 0
+        var bytes = 0
         try storing { () throws(StorageError) in
             try keys.reader.forEachKey(
                 ofLease: id, limit: limits.deletionsMax + 1,
@@ -129,7 +130,9 @@ extension Executor {
         let isPlain = converter.state.current == .plain
         let limit = min(
             limits.deletionsMax, stepMax ?? (isPlain ? ReplicaLimits.changesPerExpiryMax : .max))
-        var (first, count, changes) = ([Bytes](), 0, 0)
+        var first = [Bytes]()
+        var count = 0
+        var changes = 0
         let isWhole = try deleteKeys(ofLease: id) { key in
             changes += Self.changes(deleting: key)
             // Leave a quarter of the page budget for changes still in SQLite's cache and the batch's other work.

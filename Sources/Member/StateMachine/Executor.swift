@@ -14,7 +14,8 @@ package struct Identity: Equatable, Sendable {
     package let member: MemberID
 
     package init(clusterID: UInt64, memberID: UInt64) {
-        (self.clusterID, member) = (clusterID, MemberID(memberID))
+        self.clusterID = clusterID
+        member = MemberID(memberID)
     }
 }
 

@@ -43,7 +43,8 @@ package final class LeaseKeyCheck {
     /// Resets the statement between steps and keeps its position; the next step must run in the same transaction.
     package func suspend() {
         guard keys.hasRow else { return }
-        let (key, lease) = (Array(keys.bytes(0)), keys.integer(1))
+        let key = Array(keys.bytes(0))
+        let lease = keys.integer(1)
         keys.reset()
         keys.bind(1, lease)
         key.withUnsafeBytes { keys.bind(2, copying: $0) }

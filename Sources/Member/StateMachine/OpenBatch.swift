@@ -37,9 +37,13 @@ struct OpenBatch {
         now: Tick, term: Term, logIndex: LogIndex, bytesInUse: Int64, isDiskFull: Bool,
         recordsEvents: Bool, budget: MemoryBudget = MemoryBudget()
     ) {
-        (self.budget, eventBytesLeft) = (budget, budget.eventBytes)
-        (self.now, self.term, self.logIndex) = (now, term, logIndex)
-        (self.bytesInUse, self.isDiskFull) = (bytesInUse, isDiskFull)
+        self.budget = budget
+        eventBytesLeft = budget.eventBytes
+        self.now = now
+        self.term = term
+        self.logIndex = logIndex
+        self.bytesInUse = bytesInUse
+        self.isDiskFull = isDiskFull
         events = recordsEvents ? [] : nil
     }
 

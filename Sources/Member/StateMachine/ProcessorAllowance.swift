@@ -31,13 +31,17 @@ package final class ProcessorAllowance {
     package init(
         clock: @escaping () -> UInt64 = { 0 }, elapsedClock: @escaping () -> UInt64 = { 0 }
     ) {
-        (self.clock, self.elapsedClock) = (clock, elapsedClock)
+        self.clock = clock
+        self.elapsedClock = elapsedClock
     }
 
     /// Starts the next request.
     package func begin(milliseconds: UInt64 = requestMilliseconds) {
         self.milliseconds = milliseconds
-        (isSpent, operationCount, changeCount, start) = (false, 0, 0, nil)
+        isSpent = false
+        operationCount = 0
+        changeCount = 0
+        start = nil
     }
 
     /// Counts a changed key; deleting a long key has a `weight` above 1.

@@ -58,7 +58,8 @@ package final class SharedStatus: Sendable {
         case .heartbeat, .preVoteRequest, .preVoteAnswer, .voteRequest:
             stamp.capacity = resources.capacity
         case .heartbeatAnswer, .voteAnswer:
-            (stamp.capacity, stamp.candidacy) = (resources.capacity, transfer.candidacy)
+            stamp.capacity = resources.capacity
+            stamp.candidacy = transfer.candidacy
         case .timeoutNow: stamp.transferCause = transfer.transferCause
         default: break
         }

@@ -28,7 +28,8 @@ package struct CheckpointPace {
         logBytesMax: Int = 128 << 20, checksMax: Int = 300, heldLogBytesMax: Int = 1 << 30
     ) {
         self.checkMilliseconds = checkMilliseconds
-        (self.memory, self.overlayBytesMax) = (memory, overlayBytesMax)
+        self.memory = memory
+        self.overlayBytesMax = overlayBytesMax
         self.logBytesMax = logBytesMax
         self.checksMax = checksMax
         self.heldLogBytesMax = heldLogBytesMax
@@ -47,7 +48,8 @@ package struct CheckpointPace {
     ///
     /// - Parameter pinnedBytes: the size of the page versions that the last checkpoint could not free.
     func isDue(for pages: PageStore, pinnedBytes: Int) -> Bool {
-        let (dirtyBytes, bytesMax) = (pages.dirtyBytes, overlayBytesMax(of: pages))
+        let dirtyBytes = pages.dirtyBytes
+        let bytesMax = overlayBytesMax(of: pages)
         return dirtyBytes > bytesMax
             || dirtyBytes > 0
                 && pages.overlayBytes > max(pinnedBytes + bytesMax, pages.pinnedBytesMax / 2)

@@ -116,5 +116,8 @@ package struct LogHold: Equatable, Sendable {
     /// Beyond this limit the oldest entries are released anyway, which leaves a gap in the archive.
     let bytesMax: Int
 
-    package init(first: LogIndex, bytesMax: Int) { (self.first, self.bytesMax) = (first, bytesMax) }
+    package init(first: LogIndex, bytesMax: Int) {
+        self.first = first
+        self.bytesMax = bytesMax
+    }
 }

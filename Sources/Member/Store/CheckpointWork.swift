@@ -92,10 +92,13 @@ package final class CheckpointWork: @unchecked Sendable {
         notify: @escaping (ReplicaNotification) -> Void,
         report: @escaping (CheckpointReport) -> Void
     ) {
-        (self.pages, self.log, self.pace) = (pages, log, pace)
+        self.pages = pages
+        self.log = log
+        self.pace = pace
         self.scrubbedPagesMin = scrubbedPagesMin
         shared = Shared(space: CheckpointSpace(retainedBytes: retainedBytes))
-        (self.notify, self.report) = (notify, report)
+        self.notify = notify
+        self.report = report
     }
 
     // MARK: calls from other threads
@@ -135,7 +138,8 @@ package final class CheckpointWork: @unchecked Sendable {
     ///   checkpoint is skipped if a fetched snapshot is about to replace its pages anyway.
     package func end(restarts: Bool) {
         withShared { shared in
-            (shared.isEnding, shared.restarts) = (true, restarts)
+            shared.isEnding = true
+            shared.restarts = restarts
             shared.space.cancelBackoff()
         }
     }
@@ -314,7 +318,8 @@ package final class CheckpointWork: @unchecked Sendable {
         }
         guard !isSuperseded(begun), try shouldAttempt(begun) else { return nil }
         intent = try log.append(checkpointIntent: begun.intent)
-        (isIntentDurable, intentDeadline) = (false, nil)
+        isIntentDurable = false
+        intentDeadline = nil
         return begun
     }
 
@@ -337,7 +342,8 @@ package final class CheckpointWork: @unchecked Sendable {
     func write(pages count: Int) {
         guard let running else { preconditionFailure("no checkpoint runs") }
         if !isIntentDurable {
-            (isIntentDurable, isWritingFile) = (true, true)
+            isIntentDurable = true
+            isWritingFile = true
             running.intentIsDurable()
             #if SIMULATION
                 if ServerBug.logReleasedAtIntent.isPlanted {

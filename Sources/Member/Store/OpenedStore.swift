@@ -180,7 +180,8 @@ package struct OpenedStore {
     private static func part(
         of log: LogStore, from first: LogIndex, through last: LogIndex
     ) throws(StorageError) -> [LogEntry] {
-        let (first, last) = (first.rawValue, last.rawValue)
+        let first = first.rawValue
+        let last = last.rawValue
         guard let part = try log.entries(from: first, through: last, maxBytes: partBytesMax),
             !part.isEmpty
         else {

@@ -50,8 +50,13 @@ package final class SnapshotFetch {
         directory: String, status: CorruptionStatus,
         notify: @escaping (ReplicaNotification) -> Void
     ) {
-        (self.corruption, self.pages, self.log, self.status) = (corruption, pages, log, status)
-        (self.disk, self.directory, self.notify) = (disk, directory, notify)
+        self.corruption = corruption
+        self.pages = pages
+        self.log = log
+        self.status = status
+        self.disk = disk
+        self.directory = directory
+        self.notify = notify
     }
 
     package var badPages: [UInt32] {

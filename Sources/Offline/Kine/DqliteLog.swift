@@ -178,7 +178,8 @@ struct DqliteLog {
     ) throws(CommandError) {
         for entry in entries where entry.index > snapshot {
             try body(entry, segment.file)
-            (end.index, end.term) = (entry.index, entry.term)
+            end.index = entry.index
+            end.term = entry.term
         }
     }
 }

@@ -20,7 +20,8 @@ struct DqliteNodes {
                 let end = try node.end()
                 notes.append("\(node.path) ends with entry \(end.index) of term \(end.term)")
                 guard (end.term, end.index) > last else { continue }
-                (newest, last) = (node, (end.term, end.index))
+                newest = node
+                last = (end.term, end.index)
             }
             notes.append("using \(newest.path)")
             let outline = try newest.outline()

@@ -23,7 +23,9 @@ final class DqliteReplay {
     private let database: ScratchFile
     /// The pages of the uncommitted transaction; in the 2019 and 2020 format, a transaction spans several entries.
     private var pending: [Pages] = []
-    private let (header, numbers, contents) = (BoltBuffer(), BoltBuffer(), BoltBuffer())
+    private let header = BoltBuffer()
+    private let numbers = BoltBuffer()
+    private let contents = BoltBuffer()
 
     private static let format: UInt8 = 1
     private static let pagesType: UInt8 = 2

@@ -122,7 +122,8 @@ final class DqliteSegment {
     private func batch(at offset: UInt64, first: UInt64) throws(CommandError) -> [DqliteEntry]? {
         guard offset + UInt64(Self.prefixBytes) <= file.byteCount else { return nil }
         let prefix = try file.chunk(at: offset, Self.prefixBytes, in: buffer)
-        let (sum, count): (UInt32, UInt64) = (prefix.boltInteger(at: 0), prefix.boltInteger(at: 8))
+        let sum: UInt32 = prefix.boltInteger(at: 0)
+        let count: UInt64 = prefix.boltInteger(at: 8)
         guard count > 0, count <= Self.entriesMax else { return nil }
         let headerBytes = 8 + 16 * Int(count)
         let data = offset + 8 + UInt64(headerBytes)

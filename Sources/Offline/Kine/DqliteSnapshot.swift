@@ -25,7 +25,9 @@ struct DqliteSnapshot: Equatable {
         else { return nil }
         self.name = name
         path = "\(directory)/\(name)"
-        (self.term, self.index, self.time) = (term, index, time)
+        self.term = term
+        self.index = index
+        self.time = time
     }
 
     static func isOlder(_ one: DqliteSnapshot, _ other: DqliteSnapshot) -> Bool {
@@ -68,7 +70,8 @@ struct DqliteSnapshot: Equatable {
         }
         if count == 1 {
             _ = try content.name()
-            let (mainBytes, logBytes) = (try content.integer(), try content.integer())
+            let mainBytes = try content.integer()
+            let logBytes = try content.integer()
             try content.take(mainBytes) { (chunk, offset) throws(CommandError) in
                 progress.update(content.bytesRead)
                 try target.write(chunk, at: offset)

@@ -49,7 +49,9 @@ package final class K8sDqliteNode {
         peers = summary.members.map {
             Peer(id: $0.id, address: $0.address, isVoter: $0.role == DqliteMember.voter)
         }
-        (keyCount, revision, notes) = (summary.keyCount, summary.revision, summary.notes)
+        keyCount = summary.keyCount
+        revision = summary.revision
+        notes = summary.notes
         self.source = source
     }
 

@@ -182,8 +182,11 @@ final class KineRows: KineContent {
             FROM kine NOT INDEXED WHERE id > ?1 ORDER BY id
             """)
         rows.bind(1, 0)
-        (revision, compacted, invalidRows) = (0, 0, (0, 0))
-        (corruption, gaps) = (KineCorruption(), [])
+        revision = 0
+        compacted = 0
+        invalidRows = (0, 0)
+        corruption = KineCorruption()
+        gaps = []
         while try next(rows) {
             let id = rows.integer(0)
             guard id > revision, id < Self.revisionMax else {
@@ -293,10 +296,12 @@ final class KineRows: KineContent {
                 return false
             }
         }
-        var (broken, readable) = (revision, revision + 1)
+        var broken = revision
+        var readable = revision + 1
         while try !isReadable(readable) {
             guard readable < Self.revisionMax else { return nil }
-            (broken, readable) = (readable, readable + 2 * (readable - revision))
+            broken = readable
+            readable = readable + 2 * (readable - revision)
         }
         readable = try (broken + 1..<readable).partitionPoint { (id) throws(CommandError) in
             try !isReadable(id)
@@ -306,8 +311,10 @@ final class KineRows: KineContent {
 
     /// Decodes the current row; nil if it is not to be imported, such as a gap filler.
     private func change(in rows: Statement) throws(CommandError) -> KineRow? {
-        let (id, key) = (rows.integer(0), rows.bytes(1))
-        let (isCreated, isDeleted) = (rows.integer(2) != 0, rows.integer(3) != 0)
+        let id = rows.integer(0)
+        let key = rows.bytes(1)
+        let isCreated = rows.integer(2) != 0
+        let isDeleted = rows.integer(3) != 0
         if isDeleted, !isCreated, key.elementsEqual("gap-\(id)".utf8) { return nil }
         if key.elementsEqual(Self.compactionKey) {
             // An old bug left some databases with two such rows; the server uses the higher revision.

@@ -32,8 +32,10 @@ package struct KineSummary {
     ) {
         self.product = product
         self.corruption = corruption
-        (revision, compacted) = (content.revision, content.compacted)
-        (keyCount, liveBytes) = (content.keyCount, content.liveBytes)
+        revision = content.revision
+        compacted = content.compacted
+        keyCount = content.keyCount
+        liveBytes = content.liveBytes
         let readSeconds = (MonotonicClock.nanoseconds - startTime) / 1_000_000_000
         estimatedSeconds =
             1 + readSeconds + UInt64(keyCount) / Self.keysPerSecond + liveBytes

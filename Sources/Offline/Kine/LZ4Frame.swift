@@ -34,7 +34,8 @@ final class LZ4Frame {
         while !isFinished {
             let source = try file.chunk(
                 at: offset, Int(min(Self.chunkBytes, file.byteCount - offset)), in: compressed)
-            var (consumed, produced) = (source.count, decompressed.bytes.count)
+            var consumed = source.count
+            var produced = decompressed.bytes.count
             let rest = LZ4F_decompress(
                 context, decompressed.bytes.baseAddress, &produced, source.baseAddress, &consumed,
                 nil)

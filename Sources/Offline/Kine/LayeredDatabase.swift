@@ -38,7 +38,8 @@ final class LayeredDatabase {
     init(_ file: InputFile, log: SQLiteLog?) throws(CommandError) {
         self.file = file
         self.log = log
-        var (size, pages) = (log?.pageBytes ?? 0, log?.pageCount ?? 0)
+        var size = log?.pageBytes ?? 0
+        var pages = log?.pageCount ?? 0
         if file.byteCount >= UInt64(Self.headerBytes) {
             let header = try file.chunk(at: 0, Self.headerBytes, in: buffer)
             size = Int(header.bigEndianUInt32(at: 16) >> 16)

@@ -117,7 +117,8 @@ package final class MicroK8sBackup: KineContent {
     }
 
     package func forEachKey(_ body: (KineRow) throws(CommandError) -> Void) throws(CommandError) {
-        let (keys, values) = (BoltBuffer(), BoltBuffer())
+        let keys = BoltBuffer()
+        let values = BoltBuffer()
         var revision: Int64 = 0
         for pair in pairs {
             guard let key = pair.key, let value = pair.value, key.count > 0 else { continue }

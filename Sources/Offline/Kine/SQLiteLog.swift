@@ -94,7 +94,8 @@ final class SQLiteLog {
             "reading \(file.path)", total: file.byteCount, isQuiet: file.byteCount < 1 << 30)
         try forEachFrame(from: 0) { (number, frame) throws(CommandError) in
             progress.update(number * UInt64(self.frameBytes))
-            let (page, size) = (frame.bigEndianUInt32(at: 0), frame.bigEndianUInt32(at: 4))
+            let page = frame.bigEndianUInt32(at: 0)
+            let size = frame.bigEndianUInt32(at: 4)
             sum.update(UnsafeRawBufferPointer(rebasing: frame[..<8]))
             sum.update(UnsafeRawBufferPointer(rebasing: frame[Self.frameHeaderBytes...]))
             let checksumMatches = sum.matches(in: frame, at: 16)
@@ -219,7 +220,8 @@ struct SQLiteLogChecksum {
 
     /// Adds bytes, whose count must be a multiple of eight.
     mutating func update(_ bytes: UnsafeRawBufferPointer) {
-        var (first, second) = (first, second)
+        var first = first
+        var second = second
         for position in stride(from: 0, to: bytes.count, by: 8) {
             let pair = bytes.loadUnaligned(fromByteOffset: position, as: (UInt32, UInt32).self)
             first =
@@ -229,7 +231,8 @@ struct SQLiteLogChecksum {
                 second &+ (isBigEndian ? UInt32(bigEndian: pair.1) : UInt32(littleEndian: pair.1))
                 &+ first
         }
-        (self.first, self.second) = (first, second)
+        self.first = first
+        self.second = second
     }
 
     func matches(in bytes: UnsafeRawBufferPointer, at offset: Int) -> Bool {

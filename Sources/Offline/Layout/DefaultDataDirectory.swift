@@ -15,9 +15,8 @@ package enum DefaultDataDirectory {
     package static func path(
         _ configuration: Configuration, isCalledEtcd: Bool = false, isForNewStore: Bool = false
     ) throws(CommandError) -> String {
-        let (martletDefault, etcdDefault) = (
-            configuration.dataDirectory, "\(configuration.name).etcd"
-        )
+        let martletDefault = configuration.dataDirectory
+        let etcdDefault = "\(configuration.name).etcd"
         guard !configuration.isDataDirectoryGiven, try !hasData(martletDefault) else {
             return martletDefault
         }
@@ -31,9 +30,8 @@ package enum DefaultDataDirectory {
 
     /// A warning if both defaults hold data; nil otherwise.
     package static func warning(_ configuration: Configuration) throws(CommandError) -> String? {
-        let (martletDefault, etcdDefault) = (
-            configuration.dataDirectory, "\(configuration.name).etcd"
-        )
+        let martletDefault = configuration.dataDirectory
+        let etcdDefault = "\(configuration.name).etcd"
         guard !configuration.isDataDirectoryGiven, try hasData(martletDefault),
             try hasData(etcdDefault)
         else {

@@ -15,7 +15,8 @@ package struct EtcdFiles {
     private let walDirectory: String
 
     package init(_ layout: DataLayout, walDirectory: String) {
-        (self.layout, self.walDirectory) = (layout, walDirectory)
+        self.layout = layout
+        self.walDirectory = walDirectory
     }
 
     var snap: String { "\(layout.member)/\(FileName.snap)" }

@@ -23,7 +23,8 @@ package struct LayoutMove {
     private static let copyBytes = 1 << 20
 
     package init(_ layout: DataLayout, on disk: PosixDisk) {
-        (self.layout, self.disk) = (layout, disk)
+        self.layout = layout
+        self.disk = disk
     }
 
     // MARK: upgrade
@@ -94,7 +95,8 @@ package struct LayoutMove {
     }
 
     private func moveForward(_ name: String) throws(DiskError) {
-        let (source, target) = ("\(root)/\(name)", "\(folder)/\(name)")
+        let source = "\(root)/\(name)"
+        let target = "\(folder)/\(name)"
         let kind = try PathKind(source)
         guard kind != .missing, try !layout.isOwnLink(name) else { return }
         guard kind.isLink || (kind == .directory && Paths.areOnDifferentMounts(source, root)) else {
@@ -163,7 +165,8 @@ package struct LayoutMove {
             var taken = layout.marker == .unknown ? [layout.markerPath] : []
             var links: [String] = []
             for name in try storeNames() where try !isLinkToRoot(name) {
-                let (own, path) = (try PathKind("\(folder)/\(name)"), "\(root)/\(name)")
+                let own = try PathKind("\(folder)/\(name)")
+                let path = "\(root)/\(name)"
                 if own.isLink { links.append("\(folder)/\(name)") }
                 guard try Paths.exists(path), try !layout.isOwnLink(name) else { continue }
                 // A log may share its directory with other files, but not with another log.
@@ -199,7 +202,8 @@ package struct LayoutMove {
 
     /// Moves a file, or Martlet's files in a directory; foreign files stay in place.
     private func move(_ name: String, from: String, to: String) throws(DiskError) {
-        let (source, target) = ("\(from)/\(name)", "\(to)/\(name)")
+        let source = "\(from)/\(name)"
+        let target = "\(to)/\(name)"
         guard try PathKind(source) == .directory else {
             // An older release that failed to start here leaves an empty log directory, which would block the rename.
             Paths.removeIfEmpty(target)
@@ -224,9 +228,8 @@ package struct LayoutMove {
     private func copy(_ source: String, to target: String) throws(DiskError) {
         let scratch = "\(folder)/identity.copy"
         try disk.remove(scratch)
-        let (from, to) = (
-            try disk.open(source, create: false), try disk.open(scratch, create: true)
-        )
+        let from = try disk.open(source, create: false)
+        let to = try disk.open(scratch, create: true)
         let size = try from.size()
         for offset in stride(from: 0, to: size, by: Self.copyBytes) {
             var bytes = [UInt8](repeating: 0, count: Self.copyBytes)

@@ -12,7 +12,8 @@ package struct EtcdDirectory {
     package let logFolder: String
 
     init(database: String, logFolder: String) {
-        (self.database, self.logFolder) = (database, logFolder)
+        self.database = database
+        self.logFolder = logFolder
     }
 
     /// - Parameter given: the WAL directory; empty for the default location next to `snap`.

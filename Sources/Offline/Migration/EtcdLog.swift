@@ -249,7 +249,8 @@ struct EtcdLog {
             entries.append(entry)
         case EtcdLogRecord.stateType:
             let state = try EtcdHardState(decoding: data.array)
-            (currentTerm, outline.committed) = (state.term, state.commit)
+            currentTerm = state.term
+            outline.committed = state.commit
         case EtcdLogRecord.ownerType:
             let owner = try EtcdLogOwner(decoding: data.array)
             self.owner = Identity(clusterID: owner.clusterID, memberID: owner.memberID)

@@ -75,7 +75,10 @@ package final class EtcdMember {
                 file: directory.logFolder,
                 reason: "index \(start.index) or term \(start.term) is out of range")
         }
-        (self.store, identity, self.members, self.outline) = (store, owner, members, outline)
+        self.store = store
+        identity = owner
+        self.members = members
+        self.outline = outline
         replay = try directory.replay(log, on: store)
         byteCount = store.file.byteCount
         isAheadOfLog = store.consistentIndex > max(log.outline.last, log.snapshotIndex)

@@ -79,7 +79,8 @@ package struct EtcdMembers: Equatable, Sendable {
         else { return }
         var text = EtcdMemberJSON(id: rows[index].id)
         try text.read(request.value.array)
-        (rows[index].name, rows[index].clientURLs) = (text.row.name, text.row.clientURLs)
+        rows[index].name = text.row.name
+        rows[index].clientURLs = text.row.clientURLs
     }
 
     /// Applies a membership change from the WAL, which the database may already reflect.

@@ -123,13 +123,15 @@ package struct EtcdReplay {
                 now: Tick(milliseconds: 0), leaseGrace: 0)
         }
         let applier = EtcdApplier(executor: executor)
-        var (done, refused) = (0, 0)
+        var done = 0
+        var refused = 0
         while done < steps.count {
             try builder.begin()
             executor.beginBatch(
                 now: Tick(milliseconds: 0), term: Term(StoreBuilder.term), bytesInUse: 0,
                 isDiskFull: false, recordsEvents: false)
-            var (requests, bytes) = (0, 0)
+            var requests = 0
+            var bytes = 0
             while done < steps.count, requests < Self.requestsPerBatch, bytes < Self.bytesPerBatch,
                 executor.changesInBatch < ReplicaLimits.changesPerBatchMax
             {

@@ -14,7 +14,8 @@ package struct EtcdV2Backfill {
 
     /// - Parameter logFolder: etcd's WAL directory; empty for the default location.
     package init(_ directory: DataDirectory, logFolder: String) {
-        (self.directory, self.logFolder) = (directory, logFolder)
+        self.directory = directory
+        self.logFolder = logFolder
         files = MigrationFiles(directory)
     }
 

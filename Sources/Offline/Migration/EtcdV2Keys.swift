@@ -98,7 +98,8 @@ package struct EtcdV2Keys {
 
     /// - Parameter steps: the WAL entries after the snapshot.
     init(_ snapshot: EtcdV2Snapshot, steps: [(entry: UInt64, step: Step)] = []) {
-        (self.snapshot, self.steps) = (snapshot, steps)
+        self.snapshot = snapshot
+        self.steps = steps
     }
 
     fileprivate init(
@@ -241,7 +242,8 @@ package struct EtcdV2Keys {
                 return node.value.count
             }
         }
-        var (time, version) = (time, snapshot.version)
+        var time = time
+        var version = snapshot.version
         for (_, step) in steps {
             switch step {
             case .members(let change):

@@ -83,7 +83,8 @@ struct EtcdV2Nodes {
                     open.append(last)
                     try beginChild(of: last.node)
                 } else {
-                    (last.isInChildren, last.isFirst) = (false, false)
+                    last.isInChildren = false
+                    last.isFirst = false
                     open.append(last)
                 }
                 continue
@@ -133,7 +134,8 @@ struct EtcdV2Nodes {
             }
             try reader.expect("{")
             last.node.directory = directoryNumber()
-            (last.isInChildren, last.isFirst) = (true, true)
+            last.isInChildren = true
+            last.isFirst = true
         case "Children": break
         default: try reader.skipValue()
         }

@@ -107,7 +107,8 @@ package struct MigrationFiles: Sendable {
         let digest = SHA256()
         try file.forEachChunk(upTo: file.byteCount) { (chunk, _) in digest.update(chunk) }
         return .with {
-            ($0.digest, $0.byteCount) = (SHA256.text(digest.finish()), file.byteCount)
+            $0.digest = SHA256.text(digest.finish())
+            $0.byteCount = file.byteCount
         }
     }
 

@@ -28,8 +28,10 @@ package final class SpooledQueue {
 
     /// - Parameter name: what the messages are, for errors.
     package init(of name: String, beside path: String, memoryBytesMax: Int, diskBytesMax: UInt64) {
-        (self.name, siblingPath) = (name, path)
-        (self.memoryBytesMax, self.diskBytesMax) = (memoryBytesMax, diskBytesMax)
+        self.name = name
+        siblingPath = path
+        self.memoryBytesMax = memoryBytesMax
+        self.diskBytesMax = diskBytesMax
     }
 
     package var isEmpty: Bool { messages.isEmpty && segments.isEmpty }
@@ -61,9 +63,14 @@ package final class SpooledQueue {
     package func popFirst() throws(CommandError) -> [UInt8]? {
         if head < messages.count {
             let message = messages[head]
-            (messages[head], head) = ([], head + 1)
+            messages[head] = []
+            head = head + 1
             // The bytes count until the array is emptied, which bounds its length too.
-            if head == messages.count { (messages, head, memoryBytes) = ([], 0, 0) }
+            if head == messages.count {
+                messages = []
+                head = 0
+                memoryBytes = 0
+            }
             return message
         }
         guard let segment = segments.first else { return nil }

@@ -29,7 +29,9 @@ final class PinnedPages: PageSource {
             preconditionFailure("a transaction that reads has no state")
         }
         opened.suspend()
-        (reader, self.file, pageCount) = (opened, file, state.pageCount)
+        reader = opened
+        self.file = file
+        pageCount = state.pageCount
     }
 
     /// Whether the pin keeps more page versions in memory than allowed; callable from any thread.

@@ -55,7 +55,8 @@ private final class RemotePages: PageSource {
     let pageCount: UInt32
 
     init(_ member: any WorkerStream, pageCount: UInt32) {
-        (self.member, self.pageCount) = (member, pageCount)
+        self.member = member
+        self.pageCount = pageCount
     }
 
     func read(from first: UInt32, count: Int) throws(QueryFailure) -> [UInt8] {

@@ -68,7 +68,8 @@ package struct WorkerFrame {
     let payload: [UInt8]
 
     init(_ kind: Kind, _ payload: [UInt8] = []) {
-        (self.kind, self.payload) = (kind, payload)
+        self.kind = kind
+        self.payload = payload
     }
 
     /// Writes the frame; returns false if the other side is gone.

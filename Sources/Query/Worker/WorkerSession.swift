@@ -12,7 +12,8 @@ final class WorkerSession: QueryExecution {
 
     init(_ job: QueryJob, on pages: any PageSource, in worker: any QueryWorker) throws(QueryFailure)
     {
-        (self.pages, self.worker) = (pages, worker)
+        self.pages = pages
+        self.worker = worker
         try worker.start()
         try send(WorkerFrame(.job, job.encoded()))
     }

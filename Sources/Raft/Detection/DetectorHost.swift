@@ -20,7 +20,9 @@ struct DetectorHost: Sendable {
         }
         allowsDetection = configuration.preVote && configuration.checkQuorum
         let fixed = Timeouts(configuration)
-        (following, leaderless, leading) = (fixed, fixed, fixed)
+        following = fixed
+        leaderless = fixed
+        leading = fixed
         refresh()
     }
 

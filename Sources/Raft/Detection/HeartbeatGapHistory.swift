@@ -28,6 +28,8 @@ struct HeartbeatGapHistory: Sendable {
         age += ticks
         guard age >= periodTicks else { return }
         // Rotate only once: if one call spans several periods, a gap is merely remembered longer.
-        (previous, current, age) = (current, 0, 0)
+        previous = current
+        current = 0
+        age = 0
     }
 }

@@ -26,7 +26,8 @@ public struct QuorumDetector: FailureDetector {
         var timeouts = fixed
         timeouts.detection = situation == .leading ? fixed.election : detectionTicks
         if situation == .leaderless {
-            (timeouts.election, timeouts.jitter) = (detectionTicks, detectionTicks)
+            timeouts.election = detectionTicks
+            timeouts.jitter = detectionTicks
         }
         return timeouts
     }

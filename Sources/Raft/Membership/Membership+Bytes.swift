@@ -43,7 +43,10 @@ extension Membership {
         }
         guard rest.isEmpty else { return nil }
         self.init(voters: [])
-        (voters, outgoing, learners, learnersNext) = (lists[0], lists[1], lists[2], lists[3])
+        voters = lists[0]
+        outgoing = lists[1]
+        learners = lists[2]
+        learnersNext = lists[3]
         guard problem == nil else { return nil }
     }
 

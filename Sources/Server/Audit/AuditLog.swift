@@ -33,7 +33,8 @@ final class AuditLog: Sendable {
     }
 
     private static func makeDirectory(of path: String) throws(FileFailure) {
-        let (disk, directory) = (PosixDisk(), DataDirectory.parent(of: path))
+        let disk = PosixDisk()
+        let directory = DataDirectory.parent(of: path)
         do throws(DiskError) {
             // Check first: on NFS, creating an existing directory can fail with a permission error.
             if try !disk.exists(directory) { try disk.createDirectory(directory) }

@@ -95,7 +95,8 @@ enum AuditSubject {
 
     /// A change has all settings as they are to be; its secrets appear only by their IDs.
     private static func config(_ request: ConfigRequest, _ json: inout JSONWriter) {
-        let (change, backup) = (request.change, request.change.backup)
+        let change = request.change
+        let backup = request.change.backup
         json.number("action", Int64(request.action.rawValue))
         if request.action != .read { json.text("change", change.id.idText) }
         guard request.action == .propose else { return }

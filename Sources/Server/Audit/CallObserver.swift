@@ -181,7 +181,10 @@ struct LineRate {
     /// Returns how many lines were suppressed since the last one, or nil if this line must be suppressed too.
     mutating func admit(at nanoseconds: Int64) -> Int? {
         let current = nanoseconds / intervalNanoseconds
-        if current != interval { (interval, count) = (current, 0) }
+        if current != interval {
+            interval = current
+            count = 0
+        }
         guard count < linesMax else {
             suppressed += 1
             return nil

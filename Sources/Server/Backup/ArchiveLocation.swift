@@ -146,7 +146,8 @@ extension BackupSettings {
             let access = try BucketAccess(
                 bucketEnvironment ?? ProcessArguments.environment, read: ArchiveLocation.readText)
             var opened = S3Bucket(bucket, access)
-            (opened.bytesPerSecond, opened.encryptionHeaders) = (bytesPerSecond, encryptionHeaders)
+            opened.bytesPerSecond = bytesPerSecond
+            opened.encryptionHeaders = encryptionHeaders
             opened.partBytes = partBytes
             return opened
         } catch {

@@ -49,19 +49,26 @@ final class ArchiveThread: @unchecked Sendable {
         _ backups: Backups, _ plan: Backups.Plan?, _ bucket: S3Bucket?,
         isDesignatedWriter: @escaping @Sendable () -> Bool
     ) {
-        let (store, metrics, logger) = (backups.store, backups.metrics.archive, backups.logger)
-        (inbox, clocks, self.metrics, self.logger) = (
-            backups.inbox, backups.clocks, metrics, logger
-        )
-        (member, self.isDesignatedWriter) = (backups.identity.member, isDesignatedWriter)
-        (reader, isSuspended) = (LoopStore(pages: store.pages) { _ in }, plan == nil)
+        let store = backups.store
+        let metrics = backups.metrics.archive
+        let logger = backups.logger
+        inbox = backups.inbox
+        clocks = backups.clocks
+        self.metrics = metrics
+        self.logger = logger
+        member = backups.identity.member
+        self.isDesignatedWriter = isDesignatedWriter
+        reader = LoopStore(pages: store.pages) { _ in }
+        isSuspended = plan == nil
         let retained = Int(clamping: backups.configuration.logRetentionBytes)
         holdLog = { [checkpoints = backups.checkpoints] first in
             checkpoints?.hold(
                 first.map { LogHold(first: $0, bytesMax: max(Self.logHoldBytesMin, retained)) })
         }
         guard let plan, case let backup = plan.settings, backup.isContinuous else {
-            (archiver, location, pollMilliseconds) = (nil, "", ArchiveMonitor.reportMilliseconds)
+            archiver = nil
+            location = ""
+            pollMilliseconds = ArchiveMonitor.reportMilliseconds
             holdLog(nil)
             return
         }
@@ -71,14 +78,14 @@ final class ArchiveThread: @unchecked Sendable {
             rpoMilliseconds: UInt64(backup.rpo.milliseconds),
             retentionSeconds: backup.retention.components.seconds,
             bytesPerSecond: backup.bytesPerSecond)
-        (settings.destination, settings.member) = (
-            backup.archiveLocation, backup.source == .member ? member : .nobody
-        )
+        settings.destination = backup.archiveLocation
+        settings.member = backup.source == .member ? member : .nobody
         metrics.monitor.withLock { [settings] in
             $0.assume(rpoMilliseconds: settings.rpoMilliseconds)
         }
         settings.startSecond = WallClock.secondsSince1970
-        (location, pollMilliseconds) = (archive.location, settings.pollMilliseconds)
+        location = archive.location
+        pollMilliseconds = settings.pollMilliseconds
         let baseFailures = RateLimitedWarning(logger)
         archiver = Archiver(
             settings, store: archive, pages: store.pages, log: store.log,
@@ -126,7 +133,9 @@ final class ArchiveThread: @unchecked Sendable {
     }
 
     private func run(_ archiver: Archiver) {
-        var (pause, failures, wasWriter): (UInt64, UInt64, Bool) = (0, 0, false)
+        var pause: UInt64 = 0
+        var failures: UInt64 = 0
+        var wasWriter: Bool = false
         // The WAL is retained during the first idle polls, because this member may yet become the writer.
         var idlePolls = 0
         while stopping.pause(until: MonotonicClock.nanoseconds + pause * 1_000_000) {
@@ -139,7 +148,8 @@ final class ArchiveThread: @unchecked Sendable {
                 idlePolls += 1
                 if wasWriter || idlePolls > Self.holdIdlePollsMax { holdLog(nil) }
                 archiver.suspend()
-                (wasWriter, failures) = (false, 0)
+                wasWriter = false
+                failures = 0
                 noteIdle(record: nil)
                 continue
             }
@@ -200,7 +210,8 @@ final class ArchiveThread: @unchecked Sendable {
 
     /// Proposes this member's archive location and chain, periodically, until the cluster has recorded them.
     private func register(_ archiver: Archiver) {
-        let (now, leader) = (MonotonicClock.now, inbox.status.raft.leader)
+        let now = MonotonicClock.now
+        let leader = inbox.status.raft.leader
         guard let body = archiver.registration(replacing: readRecord()),
             body != lastRegistration?.body || now >= lastRegistration?.retryAt ?? now,
             // A leader of an older release would refuse the request, at the cost of a log entry each time.
@@ -215,7 +226,8 @@ final class ArchiveThread: @unchecked Sendable {
         guard inbox.status.raft.leader == member, inbox.status.replica.incarnation != 0 else {
             return
         }
-        let (reading, term) = (clocks.read(), inbox.status.raft.term.rawValue)
+        let reading = clocks.read()
+        let term = inbox.status.raft.term.rawValue
         let isDue = clockWatch.isCheckDue(reading, term: term) { [reader] in
             do throws(StorageError) {
                 return try reader.read { (keys, _) throws(StorageError) in
@@ -248,7 +260,8 @@ final class ArchiveThread: @unchecked Sendable {
     }
 
     private func noteWriting(_ archiver: Archiver) {
-        let (progress, completeAt) = (archiver.progress, archiver.completeAt)
+        let progress = archiver.progress
+        let completeAt = archiver.completeAt
         metrics.monitor.withLock { $0.noteWriting(progress, completeAt: completeAt) }
     }
 

@@ -86,7 +86,8 @@ final class BackupScheduler: @unchecked Sendable {
         self.uploader = uploader
         self.metrics = metrics
         self.logger = logger
-        (self.mayBeStale, self.gapStart) = (mayBeStale, gapStart)
+        self.mayBeStale = mayBeStale
+        self.gapStart = gapStart
         self.isDesignatedWriter = isDesignatedWriter
     }
 
@@ -183,7 +184,8 @@ final class BackupScheduler: @unchecked Sendable {
         // The previous writer may have made backups in the same directory, and replaced data has none yet.
         let gap = gapStart()
         if isWriter, !wasWriter || gap != lastGapStart { due = nextDue() }
-        (wasWriter, lastGapStart) = (isWriter, gap)
+        wasWriter = isWriter
+        lastGapStart = gap
         cutOffPolls = !isWriter && mayBeStale() ? cutOffPolls + 1 : 0
         guard isWriter else { return uploadIfCutOff() }
         if let name = pendingUpload.take() { uploader?.note(name) }

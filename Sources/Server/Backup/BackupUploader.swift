@@ -31,8 +31,10 @@ final class BackupUploader: Sendable {
     init(
         to bucket: S3Bucket, from directory: String, metrics: BackupMetrics, logger: Logger
     ) {
-        (self.bucket, self.directory) = (bucket, directory)
-        (self.metrics, self.logger) = (metrics, logger)
+        self.bucket = bucket
+        self.directory = directory
+        self.metrics = metrics
+        self.logger = logger
     }
 
     /// Schedules the upload of a new backup, or of one that an earlier process may not have uploaded.

@@ -25,7 +25,8 @@ final class Backups: @unchecked Sendable {
         fileprivate let source: [BackupConfig]
 
         init(_ record: ConfigRecord, settings: BackupSettings) {
-            (self.settings, source) = (settings, [record.backup, record.inherited])
+            self.settings = settings
+            source = [record.backup, record.inherited]
         }
     }
 
@@ -59,9 +60,15 @@ final class Backups: @unchecked Sendable {
         _ disk: PacedDisk,
         _ inbox: ReplicaInbox, _ clocks: PeerClocks, _ metrics: Metrics, _ logger: Logger
     ) throws(NodeError) {
-        (self.configuration, self.identity, self.store) = (configuration, identity, store)
-        (self.disk, self.inbox, self.clocks) = (disk.forBackups, inbox, clocks)
-        (self.metrics, self.logger, reader) = (metrics, logger, ConfigReader(store.pages))
+        self.configuration = configuration
+        self.identity = identity
+        self.store = store
+        self.disk = disk.forBackups
+        self.inbox = inbox
+        self.clocks = clocks
+        self.metrics = metrics
+        self.logger = logger
+        reader = ConfigReader(store.pages)
         if reader.current?.record.backup.credentials.isEmpty != false {
             _ = try configuration.backup.openBucket(partBytes: 0)
         }
@@ -123,7 +130,8 @@ final class Backups: @unchecked Sendable {
 
     /// Returns a check for whether this member should currently make backups and write the archive.
     private func writerCheck(for plan: Plan?) -> @Sendable () -> Bool {
-        let (status, source) = (inbox.status, configuration.backup.source)
+        let status = inbox.status
+        let source = configuration.backup.source
         return { [member = identity.member, reader] in
             // Without an incarnation there is no data yet.
             guard status.replica.incarnation != 0, source == .member || status.raft.leader == member
@@ -140,7 +148,8 @@ final class Backups: @unchecked Sendable {
         -> BackupScheduler?
     {
         guard let backupMetrics = metrics.backup else { return nil }
-        let (status, directory) = (inbox.status, plan.settings.directory)
+        let status = inbox.status
+        let directory = plan.settings.directory
         return BackupScheduler(
             settings: plan.settings, key: plan.keys.first, identity: identity, pages: store.pages,
             dataDirectory: configuration.dataDirectory, disk: disk,
@@ -157,7 +166,8 @@ final class Backups: @unchecked Sendable {
     func archive(of plan: Plan, in bucket: S3Bucket?, stopping: StopSignal) -> any ArchiveStore {
         let folder = plan.keys.isEmpty ? ArchiveLocation.folder : ArchiveLocation.encryptedFolder
         guard var bucket else {
-            let (directory, data) = (plan.settings.directory, configuration.dataDirectory)
+            let directory = plan.settings.directory
+            let data = configuration.dataDirectory
             return DirectoryArchive(
                 "\(directory)/\(folder)", disk: disk, writer: identity.member.rawValue
             ) {

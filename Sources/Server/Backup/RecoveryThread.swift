@@ -46,9 +46,9 @@ final class RecoveryThread: @unchecked Sendable {
         places = buckets.map { [stopping] in
             EncryptedArchive(backups.archive(of: plan, in: $0, stopping: stopping), keys: plan.keys)
         }
-        (self.isDesignatedWriter, status, logger) = (
-            isDesignatedWriter, backups.inbox.status, backups.logger
-        )
+        self.isDesignatedWriter = isDesignatedWriter
+        status = backups.inbox.status
+        logger = backups.logger
         var effective = backups.configuration
         effective.backup = plan.settings
         content = { [reader = backups.reader, ca = backups.ca, effective] in
@@ -71,15 +71,16 @@ final class RecoveryThread: @unchecked Sendable {
             }) != false
         else { return nil }
         return .with { record in
-            (record.timeline, record.config) = (state.record.timeline, state.record)
+            record.timeline = state.record.timeline
+            record.config = state.record
             record.config.proposal = .empty
             for setting in configuration.givenSettings where setting.isOfBackups {
                 record.config.backup.values[setting] = setting.value(in: configuration)
             }
-            (record.ca, record.caKeys) = (ca?.record.withoutTokens ?? .empty, ca?.keys ?? "")
-            (record.flags, record.peerURLs) = (
-                configuration.inheritedSettings, state.members.flatMap(\.peerURLs)
-            )
+            record.ca = ca?.record.withoutTokens ?? .empty
+            record.caKeys = ca?.keys ?? ""
+            record.flags = configuration.inheritedSettings
+            record.peerURLs = state.members.flatMap(\.peerURLs)
         }
     }
 
@@ -115,7 +116,8 @@ final class RecoveryThread: @unchecked Sendable {
     /// Returns whether all places have responded.
     private func visitPlaces(_ record: RecoveryRecord, writes: Bool) -> Bool {
         let before = state
-        var (successor, failure): (UInt64, ArchiveError?) = (0, nil)
+        var successor: UInt64 = 0
+        var failure: ArchiveError? = nil
         for place in places {
             do throws(ArchiveError) {
                 let stored = try place.recoveryRecords()
@@ -143,7 +145,8 @@ final class RecoveryThread: @unchecked Sendable {
         let text =
             failure == nil ? "" : "it cannot write the recovery record, for the reason in its log"
         found.withLock {
-            ($0.failure, $0.isPending) = (text, !writes || failure != nil)
+            $0.failure = text
+            $0.isPending = !writes || failure != nil
             if successor != 0 || failure == nil { $0.successor = successor }
         }
         return failure == nil

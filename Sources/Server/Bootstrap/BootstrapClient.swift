@@ -32,7 +32,10 @@ package struct BootstrapClient {
     private static let handshakeRetryDelay = TimeAmount.milliseconds(250)
 
     package init(name: String, group: MultiThreadedEventLoopGroup, tls: PeerTLS?, logger: Logger) {
-        (self.name, self.group, self.tls, self.logger) = (name, group, tls, logger)
+        self.name = name
+        self.group = group
+        self.tls = tls
+        self.logger = logger
     }
 
     /// Sends a request to one `address` of the URL's host, or to any of its addresses if that is nil.

@@ -128,7 +128,8 @@ struct V3DiscoveryRegistry: DiscoveryRegistry {
         let (name, password) = settings.user.splitOnce(at: ":")
         guard !name.isEmpty else { return "" }
         let login = AuthenticateRequest.with {
-            ($0.name, $0.password) = (name, password ?? settings.password)
+            $0.name = name
+            $0.password = password ?? settings.password
         }
         let response = try call(client, .authenticate, login.encoded(), token: "")
         do throws(WireError) {

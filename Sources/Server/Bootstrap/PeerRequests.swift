@@ -12,7 +12,8 @@ package struct PeerRequests {
     let gate: JoinGate
 
     package init(client: BootstrapClient, gate: JoinGate) {
-        (self.client, self.gate) = (client, gate)
+        self.client = client
+        self.gate = gate
     }
 
     /// Asks the process at `target` for its identity and state; nil if there is no response.

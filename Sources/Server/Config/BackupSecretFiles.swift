@@ -73,9 +73,8 @@ package struct BucketCredentials {
     /// The variables of this process, with these in place of its AWS settings.
     package var environment: [String: String] {
         var variables = ProcessArguments.environment.filter { !$0.key.hasPrefix("AWS_") }
-        (variables["AWS_CONFIG_FILE"], variables["AWS_SHARED_CREDENTIALS_FILE"]) = (
-            "/dev/null", "/dev/null"
-        )
+        variables["AWS_CONFIG_FILE"] = "/dev/null"
+        variables["AWS_SHARED_CREDENTIALS_FILE"] = "/dev/null"
         for line in text.split(separator: "\n") {
             let (name, value) = String(line).splitOnce(at: "=")
             if Self.names.contains(name) { variables[name] = value }

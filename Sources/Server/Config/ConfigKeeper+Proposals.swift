@@ -29,7 +29,9 @@ extension ConfigKeeper: ConfigPreparer {
     /// The request for the leader is built from nothing, so a client can set no field that the leader trusts.
     func prepare(_ given: ConfigRequest, isVerified: Bool) -> ConfigRequest {
         var request = ConfigRequest.with {
-            ($0.action, $0.change.id, $0.isVerified) = (given.action, given.change.id, isVerified)
+            $0.action = given.action
+            $0.change.id = given.change.id
+            $0.isVerified = isVerified
             $0.flagBucket = isVerified ? flags.backup.bucket?.description ?? "" : ""
         }
         do throws(CommandError) {
@@ -37,10 +39,10 @@ extension ConfigKeeper: ConfigPreparer {
                 given.action == .read || given.change.id != 0
             else { throw .refused("this release does not know the request") }
             guard given.action == .propose else { return request }
-            let (change, backup) = (given.change, given.change.backup)
-            (request.change.generation, request.change.resumes) = (
-                change.generation, change.resumes
-            )
+            let change = given.change
+            let backup = given.change.backup
+            request.change.generation = change.generation
+            request.change.resumes = change.resumes
             request.change.values = try validated(change.values, areOfBackups: false)
             request.change.backup.values = try validated(backup.values, areOfBackups: true)
             request.change.backup.credentials = String(backup.credentials.prefix(32))
@@ -87,7 +89,9 @@ extension ConfigKeeper: ConfigPreparer {
     // MARK: on the keeper's thread
 
     func handleProposals(_ state: ConfigReader.State) {
-        let (record, proposal, now) = (state.record, state.record.proposal, MonotonicClock.now)
+        let record = state.record
+        let proposal = state.record.proposal
+        let now = MonotonicClock.now
         if proposal.id != proposals.id { proposals = ProposalProgress(id: proposal.id, since: now) }
         if inbox.status.raft.leader == member, record.timeline != 0 { lead(record) }
         guard proposal.id != 0, inbox.status.raft.leader != nil else { return }
@@ -101,10 +105,16 @@ extension ConfigKeeper: ConfigPreparer {
             }
         }
         let response = ConfigChange.Response.with {
-            ($0.member, $0.refusal) = (member.rawValue, proposals.refusal ?? "")
+            $0.member = member.rawValue
+            $0.refusal = proposals.refusal ?? ""
         }
         guard !proposal.responses.contains(response), !stopping.isTriggered else { return }
-        submit(.respond, .with { ($0.id, $0.responses) = (proposal.id, [response]) })
+        submit(
+            .respond,
+            .with {
+                $0.id = proposal.id
+                $0.responses = [response]
+            })
     }
 
     /// Records the key that the members use, so that one without it cannot write plain backups.
@@ -122,10 +132,11 @@ extension ConfigKeeper: ConfigPreparer {
             if isAbandoned { submit(.cancel, .with { $0.id = proposal.id }) }
         } else if key != record.backup.key {
             let change = ConfigChange.with {
-                ($0.id, $0.generation, $0.isAutomatic) = (
-                    .random(in: 1 ... .max), record.generation, true
-                )
-                ($0.values, $0.backup) = (record.values, record.backup)
+                $0.id = .random(in: 1 ... .max)
+                $0.generation = record.generation
+                $0.isAutomatic = true
+                $0.values = record.values
+                $0.backup = record.backup
                 $0.backup.key = key
             }
             submit(.propose, change)
@@ -133,7 +144,10 @@ extension ConfigKeeper: ConfigPreparer {
     }
 
     private func submit(_ action: ConfigRequest.Action, _ change: ConfigChange) {
-        let request = ConfigRequest.with { ($0.action, $0.change) = (action, change) }
+        let request = ConfigRequest.with {
+            $0.action = action
+            $0.change = change
+        }
         var requests = [
             ReplicaRequest(
                 origin: .nobody, body: .control(.config(request)),
@@ -144,7 +158,8 @@ extension ConfigKeeper: ConfigPreparer {
 
     /// Throws unless this member could follow the change.
     private func check(_ change: ConfigChange, against record: ConfigRecord) throws(CommandError) {
-        let (old, new) = (record.backup, change.backup)
+        let old = record.backup
+        let new = change.backup
         if new.key != old.key { try check(key: new) }
         let isNewKey = new.key != old.key && new.hasKey && !change.isAutomatic
         guard new.values != old.values || new.credentials != old.credentials || isNewKey else {

@@ -53,10 +53,17 @@ final class ConfigKeeper: @unchecked Sendable {
         _ flags: Configuration, _ directory: DataDirectory, _ backups: Backups, _ ca: CAKeeper?,
         _ client: BootstrapClient, _ observer: MemberObserver
     ) {
-        (self.flags, self.directory, self.backups, self.ca) = (flags, directory, backups, ca)
-        (inbox, member, logger) = (backups.inbox, backups.identity.member, backups.logger)
-        (self.client, self.observer) = (client, observer)
-        (self.client.failureLevel, self.client.stopping) = (.debug, stopping)
+        self.flags = flags
+        self.directory = directory
+        self.backups = backups
+        self.ca = ca
+        inbox = backups.inbox
+        member = backups.identity.member
+        logger = backups.logger
+        self.client = client
+        self.observer = observer
+        self.client.failureLevel = .debug
+        self.client.stopping = stopping
         follow(backups.reader.current)
     }
 
@@ -116,7 +123,9 @@ final class ConfigKeeper: @unchecked Sendable {
         if let before = followed?.record, record.generation > before.generation {
             logChange(from: before, to: record)
         }
-        (self.failure, followed, recovery) = (failure, state, backups.recoveryState)
+        self.failure = failure
+        followed = state
+        recovery = backups.recoveryState
         inbox.status.settings.follow(record, archiveLocation: effective.backup.archiveLocation)
         observer.follow(
             effective, report(state ?? ConfigReader.State(), effective, key: plan.keys.first))
@@ -183,7 +192,8 @@ final class ConfigKeeper: @unchecked Sendable {
         let source = record.backup.values.isEmpty ? record.inherited : record.backup
         try ca.withFolder { () throws(CommandError) in
             var copy = try ca.folder.backupConfig()
-            (copy.values, copy.credentials) = (source.values, source.credentials)
+            copy.values = source.values
+            copy.credentials = source.credentials
             if !record.backup.key.isEmpty { copy.key = record.backup.key }
             try ca.folder.store(copy)
         }
@@ -203,9 +213,8 @@ final class ConfigKeeper: @unchecked Sendable {
     func secrets(for request: BackupSecrets) -> BackupSecrets {
         let (keys, stored) = shared.withLock { $0 }
         return .with {
-            ($0.keys, $0.credentials) = (
-                keys, request.credentials.prefix(3).compactMap { stored[$0] }
-            )
+            $0.keys = keys
+            $0.credentials = request.credentials.prefix(3).compactMap { stored[$0] }
         }
     }
 
@@ -215,7 +224,8 @@ final class ConfigKeeper: @unchecked Sendable {
         let configs = [state.record.backup, state.record.inherited, state.record.proposal.backup]
         let ids = configs.map(\.credentials).filter { !$0.isEmpty }
         func isComplete() throws(CommandError) -> Bool {
-            let (keys, stored) = (try heldKeys(), try ca.folder.storedCredentials())
+            let keys = try heldKeys()
+            let stored = try ca.folder.storedCredentials()
             try ca.withFolder { () throws(CommandError) in try shareSecrets(in: ca.folder) }
             if MonotonicClock.now.since(unused.since) >= Self.sweepMilliseconds {
                 let surplus = stored.filter { !ids.contains($0) }
@@ -247,9 +257,8 @@ final class ConfigKeeper: @unchecked Sendable {
     // MARK: reporting
 
     private func logChange(from before: ConfigRecord, to record: ConfigRecord) {
-        let (old, new) = (
-            before.values + before.backup.values, record.values + record.backup.values
-        )
+        let old = before.values + before.backup.values
+        let new = record.values + record.backup.values
         var changes = ClusterSetting.allCases.filter { old[$0] != new[$0] }.map { setting in
             new[setting].map { setting == .bucket ? "\($0.name) set" : "\($0.name)=\($0.text)" }
                 ?? "\(setting.rawValue) unset"
@@ -269,8 +278,10 @@ final class ConfigKeeper: @unchecked Sendable {
     private func report(_ state: ConfigReader.State, _ effective: Configuration, key: RecoveryKey?)
         -> ConfigReport
     {
-        let (record, backup) = (state.record, effective.backup)
-        let (isScheduled, isOfLeader) = (!backup.directory.isEmpty, backup.source == .leader)
+        let record = state.record
+        let backup = effective.backup
+        let isScheduled = !backup.directory.isEmpty
+        let isOfLeader = backup.source == .leader
         func shown(_ setting: ClusterSetting, in configuration: Configuration) -> String {
             let text = setting.value(in: configuration).text
             guard setting == .bucket else { return text }
@@ -280,10 +291,10 @@ final class ConfigKeeper: @unchecked Sendable {
         let given = flags.givenSettings
         var settings = ClusterSetting.allCases.map { setting in
             ConfigReport.Setting.with {
-                ($0.name, $0.isFlagGiven) = (
-                    setting.rawValue, given.contains(setting)
-                )
-                ($0.text, $0.flagText) = (shown(setting, in: effective), shown(setting, in: flags))
+                $0.name = setting.rawValue
+                $0.isFlagGiven = given.contains(setting)
+                $0.text = shown(setting, in: effective)
+                $0.flagText = shown(setting, in: flags)
                 $0.isShared =
                     switch setting {
                     // These have findings of their own, which include older releases.
@@ -297,15 +308,20 @@ final class ConfigKeeper: @unchecked Sendable {
         }
         let keyFlag = (name: "the recovery key", text: key?.recipient ?? "none")
         settings += (flags.sharedFlags + (failure.isEmpty ? [keyFlag] : [])).map { flag in
-            .with { ($0.name, $0.text, $0.isShared) = (flag.name, flag.text, true) }
+            .with {
+                $0.name = flag.name
+                $0.text = flag.text
+                $0.isShared = true
+            }
         }
         return .with {
-            ($0.generation, $0.settings, $0.key) = (
-                record.generation, settings, key?.recipient ?? ""
-            )
+            $0.generation = record.generation
+            $0.settings = settings
+            $0.key = key?.recipient ?? ""
             $0.hasClusterSettings = !record.values.isEmpty || !record.backup.values.isEmpty
             $0.failure = failure.isEmpty ? recovery.failure : failure
-            ($0.successor, $0.isRecordPending) = (recovery.successor, recovery.isPending)
+            $0.successor = recovery.successor
+            $0.isRecordPending = recovery.isPending
             $0.hasInheritedSettings = !record.inherited.values.isEmpty
             $0.lacksInheritedArchive = state.lacksInheritedArchive
         }

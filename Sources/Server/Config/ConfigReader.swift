@@ -19,7 +19,10 @@ final class ConfigReader: @unchecked Sendable {
     private let store: LoopStore
     private var cached = (state: State(), hash: UInt64(0))
 
-    init(_ pages: PageStore) { (self.pages, store) = (pages, LoopStore(pages: pages) { _ in }) }
+    init(_ pages: PageStore) {
+        self.pages = pages
+        store = LoopStore(pages: pages) { _ in }
+    }
 
     /// Nil while the database cannot be read, which the replica reports and repairs.
     var current: State? {

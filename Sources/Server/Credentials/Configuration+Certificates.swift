@@ -54,8 +54,10 @@ extension CertificateReport {
     package init(_ certificate: Certificate, use: String, file: String, urls: [EndpointURL]) {
         let mismatched = urls.filter { $0.scheme == .https && !certificate.isFor($0.host) }
         self = .empty
-        (self.use, self.file) = (use, file)
-        (notBefore, notAfter) = (certificate.notBefore, certificate.notAfter)
+        self.use = use
+        self.file = file
+        notBefore = certificate.notBefore
+        notAfter = certificate.notAfter
         hosts = Array(certificate.hosts.prefix(Self.hostsMax))
         mismatchedURLs = mismatched.map(\.description)
     }

@@ -19,13 +19,15 @@ extension Configuration {
         if autoTLS, certFile.isEmpty {
             let urls = listenClientURLs + listenClientHTTPURLs + advertiseClientURLs
             let certificate = try makeSelfSigned("client", for: urls, in: directory, logger)
-            (certFile, keyFile) = (certificate.certificateFile, certificate.keyFile)
+            certFile = certificate.certificateFile
+            keyFile = certificate.keyFile
             isSelfSigned = true
         }
         if peerTLS.autoTLS, peerTLS.certFile.isEmpty {
             let urls = listenPeerURLs + initialAdvertisePeerURLs
             let certificate = try makeSelfSigned("peer", for: urls, in: directory, logger)
-            (peerTLS.certFile, peerTLS.keyFile) = (certificate.certificateFile, certificate.keyFile)
+            peerTLS.certFile = certificate.certificateFile
+            peerTLS.keyFile = certificate.keyFile
             peerTLS.verifiesServers = false
         }
     }

@@ -27,7 +27,8 @@ final class LogSyncs: @unchecked Sendable {
     func awaitRunning(nanosecondsMax: UInt64) {
         monitor.lock()
         defer { monitor.unlock() }
-        let (awaited, deadline) = (begunCount, MonotonicClock.nanoseconds + nanosecondsMax)
+        let awaited = begunCount
+        let deadline = MonotonicClock.nanoseconds + nanosecondsMax
         while endedCount < awaited, MonotonicClock.nanoseconds < deadline {
             ended.wait(monitor, untilNanoseconds: deadline)
         }

@@ -23,8 +23,10 @@ final class PacedDisk: DiskWrapper {
         _ disk: any Disk, logDirectory: String? = nil, logSyncs: LogSyncs,
         clock: @escaping @Sendable () -> UInt64 = { MonotonicClock.nanoseconds }
     ) {
-        (self.disk, self.logDirectory) = (disk, logDirectory.map { $0 + "/" })
-        (self.logSyncs, self.clock) = (logSyncs, clock)
+        self.disk = disk
+        self.logDirectory = logDirectory.map { $0 + "/" }
+        self.logSyncs = logSyncs
+        self.clock = clock
     }
 
     /// A disk for the backups of the same member.
@@ -84,7 +86,10 @@ private final class PacedFile: DiskFile {
         _ file: any DiskFile, isLog: Bool, logSyncs: LogSyncs,
         clock: @escaping @Sendable () -> UInt64
     ) {
-        (self.file, self.isLog, self.logSyncs, self.clock) = (file, isLog, logSyncs, clock)
+        self.file = file
+        self.isLog = isLog
+        self.logSyncs = logSyncs
+        self.clock = clock
     }
 
     func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(DiskError) {
@@ -119,7 +124,8 @@ private final class PacedFile: DiskFile {
 
     private func writeBack(_ piece: inout Piece) {
         awaitTurn(of: piece)
-        let (start, count) = (clock(), logSyncs.count)
+        let start = clock()
+        let count = logSyncs.count
         if count != piece.logSyncs.count { piece.logSyncs = (count, start) }
         let isLogBusy = start - piece.logSyncs.seenAt < Self.logIdleNanoseconds
         piece.idleCount = isLogBusy ? 0 : piece.idleCount + 1
@@ -149,7 +155,8 @@ private final class PacedFile: DiskFile {
             if let failure = piece.failure { throw failure }
             awaitTurn(of: piece)
             try file.sync()
-            (piece.cost, piece.lastWrittenAt) = (0, clock())
+            piece.cost = 0
+            piece.lastWrittenAt = clock()
         }
     }
 

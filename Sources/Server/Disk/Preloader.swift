@@ -28,7 +28,8 @@ final class Preloader {
         guard thread == nil else { return }
         pages.fileCache.state = .preloading
         thread = SystemThread { [stopping] in
-            let (begin, total) = (MonotonicClock.nanoseconds, Int(pages.checkpointState.pageCount))
+            let begin = MonotonicClock.nanoseconds
+            let total = Int(pages.checkpointState.pageCount)
             let fitting = MemoryLimit.cacheableBytes() / PageLimits.pageBytes
             let count = Self.read(min(total, fitting), of: pages, on: disk, until: stopping)
             pages.fileCache.state = count == total ? .whole : .partial
@@ -52,11 +53,14 @@ final class Preloader {
     private static func read(
         _ total: Int, of pages: PageStore, on disk: PacedDisk, until stopping: StopSignal
     ) -> Int {
-        var (done, size, slowPieces) = (0, piecePages.lowerBound, 0)
+        var done = 0
+        var size = piecePages.lowerBound
+        var slowPieces = 0
         let start = MonotonicClock.nanoseconds
         defer { pages.fileCache.millisecondsLeft = 0 }
         while done < total, !stopping.isTriggered {
-            let (begin, replicaMisses) = (MonotonicClock.nanoseconds, pages.fileCache.writerMisses)
+            let begin = MonotonicClock.nanoseconds
+            let replicaMisses = pages.fileCache.writerMisses
             let elapsed = Int((begin - start) / 1_000_000)
             pages.fileCache.millisecondsLeft = 1 + elapsed * (total - done) / max(done, 1)
             let count = min(size, total - done)
@@ -66,7 +70,8 @@ final class Preloader {
             if took < pieceNanoseconds.lowerBound { size = min(2 * size, piecePages.upperBound) }
             slowPieces = took > pieceNanoseconds.upperBound ? slowPieces + 1 : 0
             if slowPieces == slowPiecesMax {
-                (size, slowPieces) = (max(size / 2, piecePages.lowerBound), 0)
+                size = max(size / 2, piecePages.lowerBound)
+                slowPieces = 0
             }
             // Every write waits for the replica's reads, so they get half of the disk's time.
             if pages.fileCache.writerMisses != replicaMisses {

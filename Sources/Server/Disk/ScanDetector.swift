@@ -38,7 +38,8 @@ struct ScanDetector {
         guard offset >= (scan.isBulk ? scan.window.lowerBound : scan.window.upperBound) else {
             return nil
         }
-        (scan.lastMiss, scan.misses) = (offset, scan.misses + 1)
+        scan.lastMiss = offset
+        scan.misses = scan.misses + 1
         guard scan.misses >= Self.missesMin else {
             scan.window = offset..<end
             return nil

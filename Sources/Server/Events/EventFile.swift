@@ -27,7 +27,8 @@ struct EventFile: Sendable {
 
     /// The saved events, and the modification time in milliseconds since 1970.
     func load() -> (log: EventLog, time: Int64) {
-        var (status, log) = (stat(), EventLog.empty)
+        var status = stat()
+        var log = EventLog.empty
         guard stat(path, &status) == 0,
             case .success(let bytes) = Result(catching: {
                 try InputFile.contents(of: path, bytesMax: Self.bytesMax)

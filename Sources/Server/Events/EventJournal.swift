@@ -44,7 +44,8 @@ final class EventJournal: Sendable {
     /// When the host booted, by the wall clock; it changes only when that clock steps.
     private static var bootTime: Int64 {
         while true {
-            let (before, wall) = (BootClock.milliseconds, WallClock.nanosecondsSince1970)
+            let before = BootClock.milliseconds
+            let wall = WallClock.nanosecondsSince1970
             // A pause between the two readings would look like a step.
             if BootClock.milliseconds - before < 100 { return max(1, wall / 1_000_000 - before) }
         }
@@ -78,7 +79,8 @@ final class EventJournal: Sendable {
                 MemberEvent(.stopped, of: name, log.stopReason, start: last, end: now)
             }
         log.events.append(event)
-        (log.boot, log.stopReason) = (boot, "")
+        log.boot = boot
+        log.stopReason = ""
         return log
     }
 
@@ -94,7 +96,8 @@ final class EventJournal: Sendable {
             followClock(&state)
             return state.log
         }
-        (log.boot, log.uptime) = ("", BootClock.milliseconds)
+        log.boot = ""
+        log.uptime = BootClock.milliseconds
         log.keep(isComplete ? Self.eventsMax : Self.reportedMax)
         return log
     }
@@ -129,7 +132,8 @@ final class EventJournal: Sendable {
     func start(_ conditions: @escaping @Sendable () -> [MemberEvent]) {
         // The file has a thread of its own, because events must go on while the disk hangs.
         _ = SystemThread { [self] in
-            var (file, savedBootTime) = (self.file, state.withLock { $0.log.bootTime })
+            var file = self.file
+            var savedBootTime = state.withLock { $0.log.bootTime }
             repeat {
                 save(to: &file, &savedBootTime)
             } while stopping.pause(
@@ -138,7 +142,8 @@ final class EventJournal: Sendable {
             ended.trigger()
         }
         _ = SystemThread { [self] in
-            var (ongoing, last) = ([MemberEvent](), BootClock.milliseconds)
+            var ongoing = [MemberEvent]()
+            var last = BootClock.milliseconds
             while stopping.pause(until: MonotonicClock.nanoseconds + Self.tickNanoseconds) {
                 let gap = BootClock.milliseconds - last
                 last += gap

@@ -20,7 +20,8 @@ final class Gateway {
     /// - Parameter messageBytesMax: the maximum size of a request as protobuf, the same limit as for gRPC.
     init(calls: CallRunner, context: ServiceContext, messageBytesMax: Int) {
         self.calls = calls
-        (self.context, environment) = (context, context.environment)
+        self.context = context
+        environment = context.environment
         self.messageBytesMax = messageBytesMax
     }
 

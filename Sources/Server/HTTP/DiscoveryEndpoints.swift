@@ -205,7 +205,8 @@ final class DiscoveryEndpoints {
             }
             var command = Self.createCommand(V2Path(.keys, path.utf8))
             command.value = given
-            (exchange.keys, exchange.client) = (.change(command), client)
+            exchange.keys = .change(command)
+            exchange.client = client
             // The leader enforces the limit; the check above only saves a write. The extra entry is _config.
             command.entriesMax = UInt64(Self.registrationsMax + 1)
             exchange.call = self.router.changeV2(command, by: client) { result in

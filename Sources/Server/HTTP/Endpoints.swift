@@ -134,7 +134,8 @@ final class Endpoints: HTTPHandler {
     }
 
     private func route(_ request: HTTPRequest, _ respond: @escaping (HTTPResponse) -> Void) {
-        let (path, client) = (request.path, request.peer.address)
+        let path = request.path
+        let client = request.peer.address
         if path == "/health" { return health(request, respond) }
         if path == "/metrics" {
             guard router.context.admits(report: Self.metricsBytes, client: client) else {

@@ -67,7 +67,9 @@ extension RequestRouter {
     /// Counts the live keys in steps; nil if the store can't be read now.
     func countKeys(_ report: @escaping (Int64?) -> Void) {
         let request = RangeRequest.with {
-            ($0.key, $0.rangeEnd, $0.countOnly) = ([0], [0], true)
+            $0.key = [0]
+            $0.rangeEnd = [0]
+            $0.countOnly = true
         }
         let call = InternalCall { status, response in
             report(

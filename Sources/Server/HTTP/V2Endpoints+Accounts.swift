@@ -26,7 +26,8 @@ extension V2Endpoints {
         let isList = account == .users || account == .roles
         guard isList ? exchange.isAllowed("GET") : exchange.isAllowed("GET", "PUT", "DELETE")
         else { return }
-        let (method, body) = (exchange.request.method, exchange.request.body)
+        let method = exchange.request.method
+        let body = exchange.request.body
         let isRead = method == "GET"
         admit(exchange, isPublic: isRead && account == .authEnabled) { [self] client in
             guard !isRead else {

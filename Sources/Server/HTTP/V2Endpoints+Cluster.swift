@@ -209,7 +209,8 @@ extension V2Endpoints {
     private static func goDurationText(nanoseconds: Int64) -> String {
         let seconds = max(0, nanoseconds) / 1_000_000_000
         let fraction = Double(max(0, nanoseconds) % 1_000_000_000) / 1e9
-        let (hours, minutes) = (seconds / 3600, seconds / 60 % 60)
+        let hours = seconds / 3600
+        let minutes = seconds / 60 % 60
         let start = hours > 0 ? "\(hours)h\(minutes)m" : minutes > 0 ? "\(minutes)m" : ""
         let rest = Double(seconds % 60) + fraction
         return start + (rest == rest.rounded() ? "\(Int(rest))s" : "\(rest)s")

@@ -47,7 +47,9 @@ final class V2Endpoints {
         } catch {
             return exchange.respond(400, text: "400 Bad Request")
         }
-        let (keys, members, accounts) = ("/v2/keys", "/v2/members", "/v2/auth")
+        let keys = "/v2/keys"
+        let members = "/v2/members"
+        let accounts = "/v2/auth"
         switch request.path {
         case let text where Self.isPath(text, in: keys):
             serveKeys(exchange, path: Array(path.dropFirst(keys.utf8.count)))

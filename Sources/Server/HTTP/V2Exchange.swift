@@ -184,7 +184,8 @@ final class V2Exchange {
     // MARK: /v2/keys
 
     func run(_ request: V2KeysRequest, by client: V2Client) {
-        (keys, self.client) = (request, client)
+        keys = request
+        self.client = client
         switch request {
         case .read(let path, let need, let isRecursive, let isLinearizable):
             call = router.readV2(

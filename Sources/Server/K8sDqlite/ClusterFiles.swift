@@ -32,8 +32,12 @@ final class ClusterFiles: @unchecked Sendable {
         logger: Logger
     ) {
         guard settings.isOn else { return nil }
-        (directory, written) = (settings.directory, settings.folder)
-        (self.member, self.inbox, self.disk, self.logger) = (member, inbox, disk, logger)
+        directory = settings.directory
+        written = settings.folder
+        self.member = member
+        self.inbox = inbox
+        self.disk = disk
+        self.logger = logger
         thread = SystemThread { [self] in
             while let rows = next() {
                 if !updateAddressIfMoved(rows) { write(rows) }
@@ -82,7 +86,8 @@ final class ClusterFiles: @unchecked Sendable {
             return false
         }
         var change = MemberUpdateRequest.empty
-        (change.id, change.peerURLs) = (member.id, member.peerURLs)
+        change.id = member.id
+        change.peerURLs = member.peerURLs
         var batch = [
             ReplicaRequest(
                 origin: .nobody, body: .memberUpdate(change), byteCount: 256, principal: .member)

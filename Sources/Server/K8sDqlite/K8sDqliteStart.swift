@@ -121,7 +121,8 @@ struct K8sDqliteStart {
         let agreement = MigrationAgreement(
             configuration: configuration, directory: directory, origin: .k8sDqlite(settings),
             logger: logger)
-        let (cluster, id) = (try clusterID(), try ownID(in: node))
+        let cluster = try clusterID()
+        let id = try ownID(in: node)
         let identity = Identity(clusterID: cluster, memberID: id)
         let rows = node.peers.map { peer in
             row(peer, url: peer.id == id ? nil : settings.peerURL(of: peer.address))

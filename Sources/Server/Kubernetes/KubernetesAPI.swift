@@ -35,7 +35,8 @@ struct KubernetesAPI {
     func get(
         _ resource: String, group: String, permission: String
     ) throws(KubernetesError) -> JSONValue? {
-        let (namespace, token) = (try Self.file("namespace"), try Self.file("token"))
+        let namespace = try Self.file("namespace")
+        let token = try Self.file("token")
         let response: HTTPClient.Response
         do throws(ClientError) {
             response = try HTTPClient.request(

@@ -54,7 +54,8 @@ package final class ServiceEndpoints: Sendable {
     private let unreportedFailure = Mutex<String?>(nil)
 
     package init(domain: String, fetch: @escaping Fetch) {
-        (self.domain, self.fetch) = (domain, fetch)
+        self.domain = domain
+        self.fetch = fetch
     }
 
     /// The addresses of the Service or of one of its pods; blocks for up to a second.
@@ -77,7 +78,8 @@ package final class ServiceEndpoints: Sendable {
     package func takeFailure() -> String? { unreportedFailure.withLock { $0.take() } }
 
     private func refresh(at now: UInt64) -> Cache {
-        let (service, start) = (String(domain.prefix { $0 != "." }), MonotonicClock.nanoseconds)
+        let service = String(domain.prefix { $0 != "." })
+        let start = MonotonicClock.nanoseconds
         let result = Parallel.map([service], until: start + Self.timeoutNanoseconds, fetch)[0]
         let end = now + (MonotonicClock.nanoseconds - start)
         switch result ?? .failure(KubernetesError(reason: "the API server did not respond in time"))

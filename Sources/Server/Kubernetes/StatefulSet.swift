@@ -41,8 +41,10 @@ package struct StatefulSet {
         let version = object["metadata"]?["resourceVersion"]?.text.flatMap { Int64($0) } ?? 0
         return DesiredState(
             request: .with {
-                ($0.count, $0.version) = (replicas, version)
-                ($0.statefulSet, $0.firstOrdinalPlusOne) = (name, first + 1)
+                $0.count = replicas
+                $0.version = version
+                $0.statefulSet = name
+                $0.firstOrdinalPlusOne = first + 1
             },
             keepsThisPod: ordinal >= first && ordinal - first < replicas)
     }

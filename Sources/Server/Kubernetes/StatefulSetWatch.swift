@@ -29,8 +29,11 @@ final class StatefulSetWatch: Sendable {
         guard !configuration.martletMembers.isEmpty, let set = StatefulSet.current else {
             return nil
         }
-        (self.set, ownID, self.status) = (set, identity.member, status)
-        (self.inbox, self.logger) = (inbox, logger)
+        self.set = set
+        ownID = identity.member
+        self.status = status
+        self.inbox = inbox
+        self.logger = logger
     }
 
     func start() {

@@ -50,11 +50,16 @@ final class LineWriter: @unchecked Sendable {
         self.failed = failed
         switch output {
         case .standardError:
-            (descriptor, file, chunkBytesMax) = (STDERR_FILENO, nil, Self.pipeBytesMax)
+            descriptor = STDERR_FILENO
+            file = nil
+            chunkBytesMax = Self.pipeBytesMax
         case .standardOutput:
-            (descriptor, file, chunkBytesMax) = (STDOUT_FILENO, nil, Self.pipeBytesMax)
+            descriptor = STDOUT_FILENO
+            file = nil
+            chunkBytesMax = Self.pipeBytesMax
         case .file(let path):
-            (descriptor, file) = (-1, try RotatingFile(path, rotation: rotation))
+            descriptor = -1
+            file = try RotatingFile(path, rotation: rotation)
             chunkBytesMax = min(Self.fileBytesMax, rotation.bytesMax ?? .max)
         }
         // The thread is never joined, so that a hung write cannot prevent the process from exiting.

@@ -35,7 +35,9 @@ final class BlockageDetector {
         timeoutMilliseconds: UInt64,
         changed: @escaping () -> Void
     ) {
-        (self.loop, self.status, self.changed) = (loop, status, changed)
+        self.loop = loop
+        self.status = status
+        self.changed = changed
         reads = diskPools.all.map { ($0, nil, 0) }
         missedMax = Int(timeoutMilliseconds / (Self.intervalNanoseconds / 1_000_000))
         loop.execute { [clock] in clock.thread.withLock { $0 = .current } }
@@ -51,7 +53,10 @@ final class BlockageDetector {
             // This thread does nothing else, so only the host can make it late.
             let isLate = !isAlone && now - nextCheck >= 2 * Self.intervalNanoseconds
             streak = isLate == status.threads.isStarved ? 0 : streak + 1
-            if streak == Self.streakMin { (status.threads.isStarved, streak) = (isLate, 0) }
+            if streak == Self.streakMin {
+                status.threads.isStarved = isLate
+                streak = 0
+            }
             check()
             checkReads()
             nextCheck = now + Self.intervalNanoseconds
@@ -72,7 +77,8 @@ final class BlockageDetector {
     private func check() {
         guard let time = clock.thread.withLock({ $0 })?.nanoseconds else { return }
         let hasRun = time != lastTime
-        (lastTime, missed) = (time, hasRun || !status.assessment.mayDivert ? 0 : missed + 1)
+        lastTime = time
+        missed = hasRun || !status.assessment.mayDivert ? 0 : missed + 1
         // A thread that is merely idle runs this.
         if missed == 1 { loop.execute {} }
         guard status.threads.isReplicaBlocked != (missed >= missedMax) else { return }

@@ -28,7 +28,8 @@ final class CallRunner {
         self.router = router
         self.metrics = metrics
         self.observer = observer
-        (self.activity, self.loop) = (activity, loop)
+        self.activity = activity
+        self.loop = loop
         lastVersion = Self.counters(of: "unknown", metrics)
     }
 

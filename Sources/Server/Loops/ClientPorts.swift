@@ -38,7 +38,8 @@ final class ClientPorts {
         let client = try loops.registry(services: services, diversion: diversion)
         registry = client
         // Capture only the counters: the registry retains the metrics, so capturing it would create a retain cycle.
-        let (network, counters) = (services.metrics.network, client.counters)
+        let network = services.metrics.network
+        let counters = client.counters
         network.receivedBytes.bind { counters.counts.messageBytesReceived }
         network.sentBytes.bind { counters.counts.messageBytesSent }
         network.connections.bind { Double(counters.counts.connectionsOpen) }
@@ -85,7 +86,8 @@ extension Configuration {
             address: url.listenerAddress,
             tls: url.scheme.isSecure ? clientTLS : nil, limits: connectionLimits,
             servesRPC: endpoint.servesRPC, reusesPort: socketReusePort)
-        (settings.servesHTTP, settings.clientCertificates) = (endpoint.servesHTTP, certificates)
+        settings.servesHTTP = endpoint.servesHTTP
+        settings.clientCertificates = certificates
         settings.acceptsPlainText = endpoint.plainURL != nil
         // Restrict the socket to its owner, as k8s-dqlite does, because its clients are not authenticated.
         if k8sDqlite.isOn { settings.socketMode = 0o600 }

@@ -70,7 +70,8 @@ final class LoopServices {
             logger.error("a read failed with a storage error", metadata: ["error": "\(error)"])
             inbox.add(.corrupt(error))
         }
-        let (budget, loopCount) = (dependencies.memory.budget, dependencies.loopCount)
+        let budget = dependencies.memory.budget
+        let loopCount = dependencies.loopCount
         store.longReadsMax = budget.longReadsMax(loops: loopCount)
         let memory = MemoryAccount(dependencies.memory.clients)
         let context = ServiceContext(
@@ -88,7 +89,8 @@ final class LoopServices {
             }
         }
         context.relay = dependencies.relay?.sender(on: loop)
-        (context.signer, context.configPreparer) = (dependencies.signer, dependencies.config)
+        context.signer = dependencies.signer
+        context.configPreparer = dependencies.config
         context.bundle = { [observer = dependencies.reporter.observer] in
             observer.bundle().encoded()
         }
@@ -214,7 +216,8 @@ final class LoopSet: Sendable {
             discovery: set == .client ? services.discovery : nil, metrics: dependencies.metrics,
             corsOrigins: dependencies.corsOrigins,
             hostWhitelist: dependencies.hostWhitelist)
-        (endpoints.page, endpoints.v2Hint) = (services.page, dependencies.v2Hint)
+        endpoints.page = services.page
+        endpoints.v2Hint = dependencies.v2Hint
         return endpoints
     }
 

@@ -92,7 +92,8 @@ private final class TimerHandler: ChannelInboundHandler, Sendable {
     private let fired: @Sendable () -> Void
 
     init(setting: NIOLoopBoundBox<LoopTimer.Setting>, fired: @escaping @Sendable () -> Void) {
-        (self.setting, self.fired) = (setting, fired)
+        self.setting = setting
+        self.fired = fired
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

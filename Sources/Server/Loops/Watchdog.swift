@@ -90,7 +90,8 @@ final class Watchdog {
 
     private func check() {
         for index in watched.indices {
-            let (ping, name) = (watched[index].ping, Self.name(of: watched[index].number))
+            let ping = watched[index].ping
+            let name = Self.name(of: watched[index].number)
             if ping.isAcknowledged.load(ordering: .relaxed) {
                 if watched[index].missed >= Self.missedMax {
                     logger.info("\(name) is responsive again")

@@ -17,16 +17,17 @@ extension CAKeeper: CASigner {
 
     func prepare(_ given: CARequest) -> CARequest {
         var request = CARequest.with {
-            ($0.action, $0.name, $0.now) = (given.action, given.name, WallClock.secondsSince1970)
+            $0.action = given.action
+            $0.name = given.name
+            $0.now = WallClock.secondsSince1970
         }
         let record = view.withLock { $0.record }
         do throws(CommandError) {
             switch given.action {
             case .read, .revokeToken, .withdraw, .confirmClients: break
             case .createToken:
-                (request.token.digest, request.token.usesLeft) = (
-                    given.token.digest, given.token.usesLeft
-                )
+                request.token.digest = given.token.digest
+                request.token.usesLeft = given.token.usesLeft
                 request.seconds = given.seconds
             case .issue, .renew: try sign(given, into: &request, record)
             case .rotate where record.phase == .steady && !record.isEmpty:
@@ -77,8 +78,11 @@ extension CAKeeper: CASigner {
                 notAfter: request.now + seconds), for: key)
         request.certificate = certificate.pem
         request.client = .with {
-            ($0.name, $0.pin, $0.issuer) = (given.name, key.pin, ca.certificate.pin)
-            ($0.expires, $0.lifetimeSeconds) = (certificate.notAfter, seconds)
+            $0.name = given.name
+            $0.pin = key.pin
+            $0.issuer = ca.certificate.pin
+            $0.expires = certificate.notAfter
+            $0.lifetimeSeconds = seconds
             // A client that lies about this locks only itself out.
             $0.stored = isNew ? $0.issuer : String(given.client.stored.prefix(key.pin.count))
         }
@@ -104,8 +108,10 @@ extension CAKeeper: CASigner {
             try folder.add(keys: key.pem, among: [authority.pin])
         }
         return .with {
-            ($0.generation, $0.authorities) = (1, [authority])
-            ($0.hosts, $0.clients) = (given.record.hosts, given.record.clients)
+            $0.generation = 1
+            $0.authorities = [authority]
+            $0.hosts = given.record.hosts
+            $0.clients = given.record.clients
         }
     }
 }

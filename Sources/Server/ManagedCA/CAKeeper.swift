@@ -64,9 +64,15 @@ final class CAKeeper: Sendable {
     ) {
         guard let folder = CAFolder(of: configuration) else { return nil }
         var quiet = client
-        (quiet.failureLevel, quiet.stopping) = (.debug, stopping)
-        (self.folder, self.configuration, self.pages) = (folder, configuration, pages)
-        (self.inbox, self.client, self.metrics, self.logger) = (inbox, quiet, metrics, logger)
+        quiet.failureLevel = .debug
+        quiet.stopping = stopping
+        self.folder = folder
+        self.configuration = configuration
+        self.pages = pages
+        self.inbox = inbox
+        self.client = quiet
+        self.metrics = metrics
+        self.logger = logger
         metrics.ca.withLock { $0 = .empty }
         // Hosts are checked against the copy until the thread has read the database.
         if case .success(let copy) = Result(catching: folder.record) {
@@ -133,20 +139,20 @@ final class CAKeeper: Sendable {
             inbox.add(&requests)
         }
         let report = CAReport.with {
-            ($0.failure, $0.generation, $0.phase) = (
-                progress.failure, record.generation, record.phase
-            )
+            $0.failure = progress.failure
+            $0.generation = record.generation
+            $0.phase = record.phase
             let names = progress.members.map(\.hostName)
-            ($0.exposedTo, $0.awaited) = (
-                record.exposed(members: names), record.awaited(members: names)
-            )
+            $0.exposedTo = record.exposed(members: names)
+            $0.awaited = record.awaited(members: names)
         }
         metrics.ca.withLock { $0 = report }
     }
 
     /// Reads the record and the members; returns whether they have changed.
     private func read(_ store: LoopStore, _ progress: inout Progress) -> Bool {
-        let (published, before) = (inbox.status.published, (progress.stored, progress.members))
+        let published = inbox.status.published
+        let before = (progress.stored, progress.members)
         let applied = published.applied
         guard published.totalBytes > 0, applied != progress.applied else { return false }
         do throws(StorageError) {
@@ -175,7 +181,8 @@ final class CAKeeper: Sendable {
                 )
             }
         } catch {
-            (failure, progress.own) = ("\(error)", nil)
+            failure = "\(error)"
+            progress.own = nil
             if failure != progress.failure, !stopping.isTriggered {
                 logger.warning(
                     "cannot maintain the certificates", metadata: ["error": "\(failure)"])
@@ -225,7 +232,9 @@ final class CAKeeper: Sendable {
             throw .refused("no member has sent the new CA's key yet")
         }
         return .with {
-            ($0.name, $0.pin, $0.holds) = (configuration.name, pin, pins)
+            $0.name = configuration.name
+            $0.pin = pin
+            $0.holds = pins
             $0.issuer = record.memberIssuer?.pin ?? ""
         }
     }
@@ -234,12 +243,18 @@ final class CAKeeper: Sendable {
     private func request(for record: CARecord, _ progress: Progress) -> CARequest? {
         guard let stored = progress.stored else { return nil }
         if stored.accepts(seed: record) {
-            return .with { ($0.action, $0.record) = (.seed, record.withoutTokens) }
+            return .with {
+                $0.action = .seed
+                $0.record = record.withoutTokens
+            }
         }
         guard let (host, since) = progress.own, MonotonicClock.now >= since, stored == record,
             !stored.hosts.contains(host)
         else { return nil }
-        return .with { ($0.action, $0.host) = (.acknowledge, host) }
+        return .with {
+            $0.action = .acknowledge
+            $0.host = host
+        }
     }
 
     func withFolder<Result>(_ body: () throws(CommandError) -> Result) throws(CommandError)

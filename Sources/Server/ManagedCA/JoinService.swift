@@ -31,19 +31,23 @@ final class JoinService: Sendable {
 
     init(_ keeper: CAKeeper, _ config: ConfigKeeper?, settings: [String], logger: Logger) {
         self.config = config
-        (self.keeper, self.settings, self.logger) = (keeper, settings, logger)
+        self.keeper = keeper
+        self.settings = settings
+        self.logger = logger
         refusals = RateLimitedWarning(logger)
     }
 
     /// Whether the cluster has recorded the certificate's key; true for any before a CA has been adopted.
     func isAdmitted(_ certificate: PeerCertificate?) -> Bool {
-        let (record, pin) = (keeper.view.withLock { $0.record }, certificate?.pin)
+        let record = keeper.view.withLock { $0.record }
+        let pin = certificate?.pin
         return record.isEmpty || record.hosts.contains { $0.pin == pin }
     }
 
     /// Nil unless the host was admitted; a certificate is no proof of that, because a removed host can sign one.
     func keys(for certificate: PeerCertificate?) -> [UInt8]? {
-        let (view, pin) = (keeper.view.withLock { $0 }, certificate?.pin)
+        let view = keeper.view.withLock { $0 }
+        let pin = certificate?.pin
         return view.record.hosts.contains { $0.pin == pin } ? Array(view.keys.utf8) : nil
     }
 
@@ -63,10 +67,12 @@ final class JoinService: Sendable {
                 at: MonotonicClock.now)
             respond(
                 JoinResponse.with {
-                    ($0.outcome.refusal, $0.outcome.isTransient) = (text, isTransient)
+                    $0.outcome.refusal = text
+                    $0.outcome.isTransient = isTransient
                 }.encoded())
         }
-        let (now, busy) = (Int64(MonotonicClock.nanoseconds), "there are too many attempts to join")
+        let now = Int64(MonotonicClock.nanoseconds)
+        let busy = "there are too many attempts to join"
         guard perAddress.count(address, at: now) != nil else {
             return refuse(busy, isTransient: true)
         }
@@ -106,7 +112,8 @@ final class JoinService: Sendable {
 
     private func admission(_ outcome: CAResponse) -> JoinResponse {
         .with {
-            ($0.outcome, $0.settings) = (outcome, settings)
+            $0.outcome = outcome
+            $0.settings = settings
             $0.outcome.record = outcome.record.withoutTokens
             $0.privateKeys = keeper.view.withLock { $0.keys }
         }
@@ -134,8 +141,12 @@ final class JoinService: Sendable {
                     + "them. Give --address that address, or a host name")
         }
         return .with {
-            ($0.action, $0.name, $0.now, $0.peerURL) = (.admit, join.replaces, now, url.description)
-            ($0.host.name, $0.host.pin) = (join.name, key.pin)
+            $0.action = .admit
+            $0.name = join.replaces
+            $0.now = now
+            $0.peerURL = url.description
+            $0.host.name = join.name
+            $0.host.pin = key.pin
             $0.token.digest = JoinToken.digest(of: join.secret)
         }
     }

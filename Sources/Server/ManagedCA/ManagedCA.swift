@@ -34,7 +34,8 @@ package struct ManagedCA {
             commonName: existing?.certificate.commonName
                 ?? "martlet-ca-\(key.publicKey.pin.prefix(8))",
             purpose: .ca, notBefore: Self.epoch, notAfter: start + 100 * Self.lifetimeSeconds)
-        (self.key, certificate) = (key, try refusingOnError { try request.issue(for: key) })
+        self.key = key
+        certificate = try refusingOnError { try request.issue(for: key) }
     }
 
     /// Loads one of a record's CAs.
@@ -47,11 +48,15 @@ package struct ManagedCA {
         guard let key = try folder.caKeys().first(where: certificate.belongs) else {
             throw .refused("\(folder.path) lacks the key of the CA, and no member has sent it yet")
         }
-        (self.certificate, self.key) = (certificate, key)
+        self.certificate = certificate
+        self.key = key
     }
 
     package var authority: CARecord.Authority {
-        .with { ($0.pin, $0.pem) = (certificate.pin, certificate.pem) }
+        .with {
+            $0.pin = certificate.pin
+            $0.pem = certificate.pem
+        }
     }
 
     func sign(_ request: CertificateRequest, for subject: PublicKey) throws(CommandError)
@@ -103,7 +108,8 @@ extension CAFolder {
         files: [String], next: Int64
     ) {
         let ca = try ManagedCA(try record().memberIssuer, in: self)
-        var (files, next) = ([String](), Int64.max)
+        var files = [String]()
+        var next = Int64.max
         for holder in Holder.allCases {
             let (certificate, isNew) = try ca.renew(
                 holder, name: name, hosts: holder == .member ? hosts : [], in: self,

@@ -46,7 +46,10 @@ final class MemoryMonitor: @unchecked Sendable {
     }
 
     init(_ memory: NodeMemory, pages: PageStore, status: SharedStatus, logger: Logger) {
-        (budget, clients, self.pages, self.status) = (memory.budget, memory.clients, pages, status)
+        budget = memory.budget
+        clients = memory.clients
+        self.pages = pages
+        self.status = status
         overflow = MemoryCharge(0, to: memory.clients, isLongLived: true)
         tooSmall = RateLimitedWarning(logger, seconds: 3600)
     }
@@ -65,7 +68,8 @@ final class MemoryMonitor: @unchecked Sendable {
     /// Returns the milliseconds until the next check, which comes sooner the less memory is left.
     private func check() -> UInt64 {
         chargeDatabase()
-        let (limit, now) = (budget.limitBytes, MonotonicClock.now)
+        let limit = budget.limitBytes
+        let now = MonotonicClock.now
         var resident = Self.residentBytes()
         let sinceRelease = now.since(lastRelease)
         let releaseBytes = limit / 100 * Self.percents.release

@@ -40,7 +40,8 @@ final class ShortageLog: Sendable {
 
     /// The causes of the last minute, each with the limit of its last occurrence.
     var recent: [(shortage: MemoryShortage, limit: ExceededLimit?)] {
-        let (seen, now) = (lastSeen.withLock { $0 }, MonotonicClock.now)
+        let seen = lastSeen.withLock { $0 }
+        let now = MonotonicClock.now
         return MemoryShortage.allCases.compactMap { shortage in
             guard let last = seen[shortage.rawValue], now.since(last.time) < Self.recentMilliseconds
             else { return nil }

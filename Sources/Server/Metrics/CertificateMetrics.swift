@@ -22,7 +22,9 @@ final class CertificateMetrics: Sendable {
     var expiringClients: [ExpiringClient] {
         clients.due(at: WallClock.secondsSince1970).prefix(Self.clientsMax).map { entry in
             .with {
-                ($0.name, $0.notAfter, $0.isRefused) = (entry.name, entry.notAfter, entry.isRefused)
+                $0.name = entry.name
+                $0.notAfter = entry.notAfter
+                $0.isRefused = entry.isRefused
             }
         }
     }

@@ -53,7 +53,8 @@ struct RequestTimes: Sendable {
             [$0.failures.total, $0.successes.total]
         }
         .reduce(into: LoadHistory.Total()) {
-            ($0.count, $0.seconds) = ($0.count + $1.count, $0.seconds + $1.seconds)
+            $0.count = $0.count + $1.count
+            $0.seconds = $0.seconds + $1.seconds
         }
     }
 

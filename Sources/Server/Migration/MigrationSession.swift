@@ -173,7 +173,9 @@ final class MigrationSession: @unchecked Sendable {
             metadata: ["from": "\(member.idText)", "bytes": "\(image.byteCount)"])
         return try files.fetch(image) { offset in
             let request = MigrationChunkRequest.with {
-                ($0.from, $0.digest, $0.offset) = (identity.member.rawValue, image.digest, offset)
+                $0.from = identity.member.rawValue
+                $0.digest = image.digest
+                $0.offset = offset
             }
             return sendRequest(row, .migrationChunk, request.encoded())
         }
@@ -251,7 +253,8 @@ final class MigrationSession: @unchecked Sendable {
     /// Logs what the migration is waiting for.
     private func report() {
         monitor.lock()
-        let (found, needed) = (vote.voteCount, vote.majority)
+        let found = vote.voteCount
+        let needed = vote.majority
         let objections = vote.rejections.sorted { $0.key < $1.key }
         let unreplaced = unreplaced.sorted()
         monitor.unlock()

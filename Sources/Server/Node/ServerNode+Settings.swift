@@ -48,9 +48,8 @@ extension ServerNode {
         settings.autoCompaction = configuration.autoCompaction
         settings.standbySource = configuration.standby.source
         if configuration.standby.hasDefaultRetention {
-            (settings.autoCompaction, settings.executor.compactsOnlyAsStandby) = (
-                .periodic(StandbySettings.retention), true
-            )
+            settings.autoCompaction = .periodic(StandbySettings.retention)
+            settings.executor.compactsOnlyAsStandby = true
         }
         settings.compactionBatchLimit = configuration.compactionBatchLimit
         settings.compactionSleepMilliseconds = UInt64(
@@ -58,7 +57,8 @@ extension ServerNode {
         settings.cleanupIntervalSeconds = configuration.cleanupInterval.components.seconds
         settings.loopCount = Array(group.makeIterator()).count
         settings.readClocks = { clocks.read() }
-        (settings.seed, settings.incarnation) = (.random(in: 0 ... .max), .random(in: 0 ... .max))
+        settings.seed = .random(in: 0 ... .max)
+        settings.incarnation = .random(in: 0 ... .max)
         return settings
     }
 }

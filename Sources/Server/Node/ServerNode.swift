@@ -89,8 +89,11 @@ final class ServerNode {
         audit: AuditLog?, loops nodeLoops: NodeLoops = NodeLoops(),
         source: (any SettingsSource)? = nil, ended: @escaping @Sendable (NodeExitReason) -> Void
     ) throws(NodeError) {
-        (self.configuration, self.logger, self.audit) = (configuration, logger, audit)
-        (self.ended, inbox) = (ended, ReplicaInbox(status: status))
+        self.configuration = configuration
+        self.logger = logger
+        self.audit = audit
+        self.ended = ended
+        inbox = ReplicaInbox(status: status)
         memory = NodeMemory(configuration, logger: logger)
         authSettings = try ServerNode.auth(configuration, logger)
         let tls = try ServerNode.loadTLS(configuration, logger)
@@ -102,17 +105,22 @@ final class ServerNode {
         earlyPorts = try ServerNode.earlyPorts(
             configuration, directory, peerGroup, tls, autoJoin, logger)
         let stored = try ServerNode.claim(configuration, directory, autoJoin, client, logger)
-        (identity, metrics) = (stored.identity, ServerNode.metrics(configuration, stored.identity))
+        identity = stored.identity
+        metrics = ServerNode.metrics(configuration, stored.identity)
         startedWithPeers = stored.initialMembers.count + stored.peers.count > 1
         disk = ServerNode.disk(of: directory, metrics, logger)
         var settings = ServerNode.settings(configuration, stored, nodeLoops.group, clocks)
         let opened = try Self.openStore(in: directory, on: disk, settings, preloader, logger)
         settings.member.peerURLs = configuration.listedURLs(stored, opened.pages, logger)
-        (pages, log, group, loops) = (opened.pages, opened.log, nodeLoops.group, nodeLoops.set)
+        pages = opened.pages
+        log = opened.log
+        group = nodeLoops.group
+        loops = nodeLoops.set
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
         backups = try Backups(configuration, identity, opened, disk, inbox, clocks, metrics, logger)
         let checkpoints = Self.checkpoints(configuration, settings, opened, inbox, backups, logger)
-        (checkpointer, backups.checkpoints) = (Checkpointer(checkpoints), checkpoints)
+        checkpointer = Checkpointer(checkpoints)
+        backups.checkpoints = checkpoints
         let events = EventJournal(of: configuration.name, in: directory, logger: logger)
         let snapshots = ServerNode.snapshots(
             configuration, opened, disk, directory, metrics, inbox, logger, ended)

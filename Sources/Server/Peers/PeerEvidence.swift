@@ -49,7 +49,8 @@ final class PeerEvidence: Sendable {
 
     /// Records the evidence, so that no later start serves this store either, and stops the member.
     func stop(for supersession: Supersession) {
-        let (evidence, marker) = ("\(supersession)", directory.supersededPath)
+        let evidence = "\(supersession)"
+        let marker = directory.supersededPath
         var refusal = BootstrapError.superseded(evidence, marker: marker)
         do throws(StorageError) {
             try directory.record(supersession)

@@ -70,9 +70,8 @@ extension PeerNetwork {
     ) {
         let fields = requests.compactMap(ForwardedRequestFields.init)
         let limit = ForwardFrames.requestBytesMax
-        let (fitting, large) = (
-            fields.filter { $0.message.count <= limit }, fields.filter { $0.message.count > limit }
-        )
+        let fitting = fields.filter { $0.message.count <= limit }
+        let large = fields.filter { $0.message.count > limit }
         let version = link?.connection?.version ?? 0
         // The member may have been downgraded since the replica last learned its protocol version.
         var isSent =

@@ -130,7 +130,8 @@ final class PeerNetwork: @unchecked Sendable {
             isStopping = true
             for timer in timers { timer.cancel() }
             for link in links { link.stop() }
-            (links, reports.observer) = ([], nil)
+            links = []
+            reports.observer = nil
         }
         for listener in listeners { listener.close() }
         listeners = []

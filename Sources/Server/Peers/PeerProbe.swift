@@ -79,7 +79,8 @@ struct PeerProbe {
     /// etcd exports the same average, and its alert rule relies on it: a single slow raw sample would fire the alert.
     private mutating func smoothed(_ roundTrip: UInt64) -> UInt64 {
         let next = mean.map { $0 - $0 / 8 + roundTrip / 8 } ?? roundTrip
-        (mean, last) = (next, (last.1, roundTrip))
+        mean = next
+        last = (last.1, roundTrip)
         return next
     }
 

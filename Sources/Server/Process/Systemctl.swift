@@ -34,9 +34,8 @@ package enum Systemctl {
         guard socketpair(AF_UNIX, type, 0, &ends) == 0 else { return nil }
         defer { close(ends[0]) }
         // The child inherits the socket as descriptor 0. It gets none of this process's variables, such as secrets.
-        let (words, variables): ([String], [String]) = (
-            ["sh", "-c", script, "sh"] + arguments, ["PATH=/usr/bin:/bin", "LC_ALL=C"]
-        )
+        let words: [String] = ["sh", "-c", script, "sh"] + arguments
+        let variables: [String] = ["PATH=/usr/bin:/bin", "LC_ALL=C"]
         let line = words.map { strdup($0) } + [nil]
         let environment = variables.map { strdup($0) } + [nil]
         defer { for text in line + environment { free(text) } }
@@ -51,7 +50,8 @@ package enum Systemctl {
 
     /// Reads until EOF; empty after a timeout or too much output.
     private static func read(_ descriptor: Int32, until deadline: UInt64) -> [UInt8] {
-        var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))
+        var bytes = [UInt8]()
+        var buffer = [UInt8](repeating: 0, count: 4096)
         while MonotonicClock.nanoseconds < deadline, bytes.count <= outputBytesMax {
             var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
             guard poll(&wanted, 1, 200) > 0 else { continue }

@@ -79,7 +79,8 @@ final class WorkerProcess: QueryWorker {
     }
 
     private static func failure(status: Int32) -> QueryFailure {
-        let (signal, code) = (status & 0x7f, (status >> 8) & 0xff)
+        let signal = status & 0x7f
+        let code = (status >> 8) & 0xff
         let subject = "the worker process of the query"
         switch (signal, WorkerExit(rawValue: code)) {
         case (SIGKILL, _):

@@ -27,7 +27,8 @@ struct WorkerProgram: Sendable {
         // If SIGCHLD is ignored, the kernel reaps workers, and their ids could be reused before they are killed.
         signal(SIGCHLD, SIG_DFL)
         let program = process_program_path().map { String(cString: $0) } ?? ""
-        var (paths, arguments) = (["/proc/self/exe", program], [name])
+        var paths = ["/proc/self/exe", program]
+        var arguments = [name]
         // The tarball starts the program through its own loader, with the libraries beside it.
         if let loader = process_explicit_loader() {
             paths[1] = String(cString: loader)

@@ -59,7 +59,11 @@ final class QuotaMetrics: Sendable {
     }
 
     func bind(_ pages: PageStore, _ status: SharedStatus, storeQuota: Int64?) {
-        state.withLock { ($0.pages, $0.status, $0.storeQuota) = (pages, status, storeQuota) }
+        state.withLock {
+            $0.pages = pages
+            $0.status = status
+            $0.storeQuota = storeQuota
+        }
     }
 
     /// Reads the usage for a scrape or a report, if the store has changed; after an error, the last reading stays.
@@ -79,7 +83,10 @@ final class QuotaMetrics: Sendable {
                     on: keys.connection, in: view, accountsMax: Self.childrenMax,
                     isStoreFilling: isStoreFilling)
             }
-            state.withLock { ($0.usage, $0.readIndex) = (usage, index) }
+            state.withLock {
+                $0.usage = usage
+                $0.readIndex = index
+            }
         } catch {
             // The replica and the readers of clients report a failing store.
         }
@@ -89,7 +96,8 @@ final class QuotaMetrics: Sendable {
         let (usage, refusals, index) = state.withLock { ($0.usage, $0.refusals, $0.readIndex) }
         let now = MonotonicClock.now
         return .with { report in
-            (report.index, report.ruleCount) = (index?.rawValue ?? 0, Int64(usage.count))
+            report.index = index?.rawValue ?? 0
+            report.ruleCount = Int64(usage.count)
             report.knowsExtendedRules = true
             report.hasExtendedRules = usage.contains { $0.rule.isExtended }
             for usage in usage {
@@ -156,8 +164,11 @@ final class QuotaMetrics: Sendable {
     {
         rule.usage(of: resource, in: account).map { used, limit in
             .with {
-                ($0.prefix, $0.rule) = (account.prefix.readableText, rule.scopeText)
-                ($0.resource, $0.used, $0.limit) = (resource.rawValue, used, limit)
+                $0.prefix = account.prefix.readableText
+                $0.rule = rule.scopeText
+                $0.resource = resource.rawValue
+                $0.used = used
+                $0.limit = limit
             }
         }
     }

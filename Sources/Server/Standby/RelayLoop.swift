@@ -36,9 +36,10 @@ final class RelayLoop: RelayHost, @unchecked Sendable {
     private var timer: Scheduled<Void>?
 
     init(_ options: StandbyOptions, inbox: ReplicaInbox, metrics: StandbyMetrics, logger: Logger) {
-        (self.options, self.inbox, self.metrics, failures) = (
-            options, inbox, metrics, RateLimitedWarning(logger)
-        )
+        self.options = options
+        self.inbox = inbox
+        self.metrics = metrics
+        failures = RateLimitedWarning(logger)
     }
 
     func start(as identity: Identity, pages: PageStore) {
@@ -55,7 +56,9 @@ final class RelayLoop: RelayHost, @unchecked Sendable {
         let ended = StopSignal()
         loop.execute { [self] in
             timer?.cancel()
-            (relay, calls, timer) = (nil, [], nil)
+            relay = nil
+            calls = []
+            timer = nil
             ended.trigger()
         }
         _ = ended.pause(until: MonotonicClock.nanoseconds + 1_000_000_000)
@@ -132,7 +135,8 @@ final class RelayLoop: RelayHost, @unchecked Sendable {
 extension RelayState {
     fileprivate init(_ condition: RelayCondition) {
         self = .empty
-        (isReady, sourceBytes) = (condition.writes == .relayed, condition.sourceBytes)
+        isReady = condition.writes == .relayed
+        sourceBytes = condition.sourceBytes
         sourceAlarms = Set(condition.sourceAlarms.map(\.alarm.name)).sorted()
         if case .failing(let reason) = condition.writes { failure = reason }
     }

@@ -39,7 +39,9 @@ final class SourceChannel: SourceConnection, GRPCChannelObserver, Sendable {
         to target: ClientTarget, on loop: any EventLoop, windowBytes: Int32, messageBytesMax: Int,
         timeoutMilliseconds: Int? = nil, notify: @escaping @Sendable () -> Void
     ) {
-        (self.loop, self.timeoutMilliseconds, self.notify) = (loop, timeoutMilliseconds, notify)
+        self.loop = loop
+        self.timeoutMilliseconds = timeoutMilliseconds
+        self.notify = notify
         channel = GRPCChannel(to: target, on: loop)
         loop.execute {
             self.channel.open(for: self, windowBytes: windowBytes, messageBytesMax: messageBytesMax)
@@ -50,17 +52,20 @@ final class SourceChannel: SourceConnection, GRPCChannelObserver, Sendable {
 
     func send(_ number: UInt64, _ method: Method, _ message: [UInt8], token: String) {
         var request = GRPCChannel.Request(method.path, message)
-        (request.token, request.timeoutMilliseconds) = (token, timeoutMilliseconds)
-        (request.keepsSending, request.hasSeveralResponses) = (
-            method.kind == .bidi, method.isSourceStream
-        )
+        request.token = token
+        request.timeoutMilliseconds = timeoutMilliseconds
+        request.keepsSending = method.kind == .bidi
+        request.hasSeveralResponses = method.isSourceStream
         request.requiresLeader = method == .watch
         loop.execute { [channel, request] in channel.send(number, request) }
     }
 
     func receive() throws(StandbyFailure) -> [(number: UInt64, outcome: RequestOutcome)] {
         let taken = inbox.withLock { inbox in
-            defer { (inbox.replies, inbox.byteCount) = ([], 0) }
+            defer {
+                inbox.replies = []
+                inbox.byteCount = 0
+            }
             return inbox
         }
         if taken.byteCount > Self.inboxBytesMax {

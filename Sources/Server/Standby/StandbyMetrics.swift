@@ -104,13 +104,13 @@ final class StandbyMetrics: Sendable {
         return .with { report in
             report.record = state.record
             // A task's refusal may name a lease or a key, and reports need no login.
-            (report.record.task, report.record.relay.directWrites.keys) = (.empty, [])
+            report.record.task = .empty
+            report.record.relay.directWrites.keys = []
             report.relay = state.relay
             report.isReplaced = state.progress?.isReplaced == true
             guard let progress = state.progress, state.record.phase.isReadOnly else { return }
-            (report.failure, report.unreportedMember) = (
-                progress.failure, progress.unreportedMember
-            )
+            report.failure = progress.failure
+            report.unreportedMember = progress.unreportedMember
             report.sourceRevision = progress.sourceRevision
             if case .bytes(let bytes) = progress.sourceQuota { report.sourceQuotaBytes = bytes }
             // A new leader knows only when the last change arrived, which is an upper bound.

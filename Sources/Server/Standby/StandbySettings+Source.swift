@@ -29,7 +29,9 @@ extension StandbySettings {
 
     var tls: ClientTLS {
         var tls = ClientTLS()
-        (tls.trustedCAFile, tls.certificateFile, tls.keyFile) = (caFile, certFile, keyFile)
+        tls.trustedCAFile = caFile
+        tls.certificateFile = certFile
+        tls.keyFile = keyFile
         tls.skipsVerification = skipsVerification
         return tls
     }

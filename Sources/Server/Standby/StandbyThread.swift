@@ -50,18 +50,22 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         _ configuration: Configuration, _ identity: Identity, pages: PageStore, directory: String,
         inbox: ReplicaInbox, backups: Backups, metrics: Metrics, logger: Logger
     ) {
-        (self.configuration, self.identity, self.pages) = (configuration, identity, pages)
-        (self.backups, archive) = (backups, metrics.archive)
-        (self.inbox, self.metrics, self.logger, failures) = (
-            inbox, metrics.standby, logger, RateLimitedWarning(logger)
-        )
+        self.configuration = configuration
+        self.identity = identity
+        self.pages = pages
+        self.backups = backups
+        archive = metrics.archive
+        self.inbox = inbox
+        self.metrics = metrics.standby
+        self.logger = logger
+        failures = RateLimitedWarning(logger)
         var options = StandbyOptions(
             configuration.standby, clusterID: identity.clusterID,
             budget: configuration.memoryBudget,
             spoolPath: "\(directory)/db")
-        (options.quotaBytes, options.requestBytesMax, options.operationsMax) = (
-            configuration.quotaBackendBytes, configuration.requestBytesMax, configuration.maxTxnOps
-        )
+        options.quotaBytes = configuration.quotaBackendBytes
+        options.requestBytesMax = configuration.requestBytesMax
+        options.operationsMax = configuration.maxTxnOps
         options.misconfiguration = configuration.relayMisconfiguration
         self.options = options
         relay =
@@ -74,7 +78,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         relay?.start(as: identity, pages: pages)
         thread = SystemThread { [self] in
             while stopping.pause(until: step() * 1_000_000 + MonotonicClock.nanoseconds) {}
-            (follower, scout) = (nil, nil)
+            follower = nil
+            scout = nil
             ended.trigger()
         }
     }
@@ -91,7 +96,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     /// The term in which this member leads and has applied all earlier entries.
     private var leadingTerm: Term? {
-        let (status, term) = (inbox.status, inbox.status.raft.term)
+        let status = inbox.status
+        let term = inbox.status.raft.term
         return status.raft.leader == identity.member && status.published.appliedTerm == term
             && status.replica.incarnation != 0 ? term : nil
     }
@@ -140,7 +146,9 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
                     try RevisionTimes(connection: keys.connection).span(atOrBefore: .max)?.second
                     ?? 0
                 metrics.state.withLock {
-                    ($0.record, $0.revision, $0.changeSecond) = (stored, view.revision, second)
+                    $0.record = stored
+                    $0.revision = view.revision
+                    $0.changeSecond = second
                 }
                 if stored.phase != record?.phase { log(stored, revision: view.revision) }
                 if stored.relays != (record?.relays ?? false), stored.phase == .following {
@@ -156,7 +164,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
                         metadata: ["reason": "\(stored.rollback.reason)"])
                 }
                 if relay == nil { inbox.status.relay.condition.isUnavailable = stored.relay.isOn }
-                (record, readIndex) = (stored, index)
+                record = stored
+                readIndex = index
             }
         } catch {
             logger.debug("failed to read the standby's record", metadata: ["error": "\(error)"])
@@ -167,9 +176,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         var metadata: Logger.Metadata = ["source": "\(record.source)", "revision": "\(revision)"]
         switch record.phase {
         case .copying where record.gapStart > 0:
-            (metadata["revision"], metadata["backup"]) = (
-                "\(record.gapStart)", "\(record.gapBackup)"
-            )
+            metadata["revision"] = "\(record.gapStart)"
+            metadata["backup"] = "\(record.gapBackup)"
             logger.warning(
                 "replacing the standby's data, which leaves a gap in its history",
                 metadata: metadata)
@@ -256,7 +264,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     func execute(_ command: StandbyCommand) throws(StandbyFailure) -> RequestOutcome {
         let number = monitor.withLock {
-            (awaited, outcome) = (awaited + 1, nil)
+            awaited = awaited + 1
+            outcome = nil
             return awaited
         }
         // The size does not count against the queue, because there is only one command at a time.

@@ -65,7 +65,9 @@ final class ForcedStart: Sendable {
 
     /// Starts waiting; calls `ended` if the other members are lost, after which the caller must call `force`.
     func start(_ node: ServerNode, ended: @escaping @Sendable (NodeExitReason) -> Void) {
-        let (status, pages, ownID) = (node.status, node.pages, node.identity.member)
+        let status = node.status
+        let pages = node.pages
+        let ownID = node.identity.member
         let peers = node.metrics.peers
         let waiting = SystemThread { [self] in
             var polls = 0
@@ -93,7 +95,8 @@ final class ForcedStart: Sendable {
                 } else if let reached = reachableMajority(members, ownID, peers) {
                     // A reachable majority may still elect a leader, so restart the count.
                     if !hasWarned, !reached.isEmpty { warnOfMajority(reached) }
-                    (polls, hasWarned) = (0, true)
+                    polls = 0
+                    hasWarned = true
                 } else if polls >= pollsMin, !stopping.isTriggered {
                     return ended(.leaderless)
                 }

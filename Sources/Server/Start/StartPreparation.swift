@@ -22,7 +22,9 @@ struct StartPreparation {
     }
 
     init(_ configuration: Configuration, isCalledEtcd: Bool = false, logger: Logger) {
-        (given, self.isCalledEtcd, self.logger) = (configuration, isCalledEtcd, logger)
+        given = configuration
+        self.isCalledEtcd = isCalledEtcd
+        self.logger = logger
     }
 
     /// Locks the data directory, migrates its data if needed, and completes the configuration by discovery.

@@ -16,7 +16,8 @@ final class CAService {
     private let replicaClient: ReplicaClient
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
-        (self.context, self.replicaClient) = (context, replicaClient)
+        self.context = context
+        self.replicaClient = replicaClient
     }
 
     var handlers: [Method: MethodHandler] { [.ca: MethodHandler(handle)] }

@@ -162,7 +162,8 @@ package final class KeepAliveStream {
     private var oldestNumber = 0
 
     init(call: any ServiceCall) {
-        (self.call, load) = (call, call.load ?? ConnectionLoad())
+        self.call = call
+        load = call.load ?? ConnectionLoad()
     }
 
     deinit { load.keepAliveCount -= requests.count }

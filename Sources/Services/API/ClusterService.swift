@@ -17,9 +17,10 @@ final class ClusterService {
         _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
         _ pacer: ReadPacer
     ) {
-        (self.context, self.replicaClient, self.auth, self.pacer) = (
-            context, replicaClient, auth, pacer
-        )
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
+        self.pacer = pacer
     }
 
     var handlers: [Method: MethodHandler] {

@@ -21,7 +21,9 @@ final class ConfigService {
     private let auth: LoopAuth
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
     }
 
     var handlers: [Method: MethodHandler] { [.config: MethodHandler(handle)] }

@@ -11,7 +11,8 @@ final class HealthService {
     private let status: SharedStatus
 
     init(_ replicaClient: ReplicaClient, _ status: SharedStatus) {
-        (self.replicaClient, self.status) = (replicaClient, status)
+        self.replicaClient = replicaClient
+        self.status = status
     }
 
     var handlers: [Method: MethodHandler] {

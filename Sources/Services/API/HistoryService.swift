@@ -16,9 +16,10 @@ final class HistoryService {
         _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
         _ pacer: ReadPacer
     ) {
-        (self.context, self.replicaClient, self.auth, self.pacer) = (
-            context, replicaClient, auth, pacer
-        )
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
+        self.pacer = pacer
     }
 
     var handlers: [Method: MethodHandler] {
@@ -32,7 +33,10 @@ final class HistoryService {
     }
 
     private func changes(_ call: any ServiceCall, _ request: ChangesRequest) throws(CallFailure) {
-        let range = RangeRequest.with { ($0.key, $0.rangeEnd) = (request.key, request.rangeEnd) }
+        let range = RangeRequest.with {
+            $0.key = request.key
+            $0.rangeEnd = request.rangeEnd
+        }
         guard !request.key.isEmpty else { throw CallFailure(.emptyKey) }
         try replicaClient.whenLinearizable(call) { [self] () throws(CallFailure) in
             try pacer.respond(to: call) { [self] () throws(CallFailure) in

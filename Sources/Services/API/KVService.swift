@@ -24,9 +24,10 @@ final class KVService {
         _ reads: LongReads,
         _ leaderRequirement: LeaderRequirement, _ barrier: SourceBarrier
     ) {
-        (self.context, self.replicaClient, self.auth, self.reads) = (
-            context, replicaClient, auth, reads
-        )
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
+        self.reads = reads
         self.leaderRequirement = leaderRequirement
         txns = ReadTxns(context, replicaClient, auth)
         pacer = reads.pacer

@@ -18,7 +18,9 @@ final class LeaderRequirement {
     private var isCheckScheduled = false
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ hub: WatchHub) {
-        (self.context, self.replicaClient, self.hub) = (context, replicaClient, hub)
+        self.context = context
+        self.replicaClient = replicaClient
+        self.hub = hub
     }
 
     func abandon() { calls = [] }

@@ -17,9 +17,10 @@ final class LeaseService {
         _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
         _ reads: LongReads
     ) {
-        (self.context, self.replicaClient, self.auth, self.reads) = (
-            context, replicaClient, auth, reads
-        )
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
+        self.reads = reads
     }
 
     var handlers: [Method: MethodHandler] {

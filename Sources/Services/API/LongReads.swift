@@ -23,9 +23,10 @@ package final class LongReads {
         _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
         _ pacer: ReadPacer
     ) {
-        (self.context, self.replicaClient, self.auth, self.pacer) = (
-            context, replicaClient, auth, pacer
-        )
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
+        self.pacer = pacer
         queue = LongReadQueue(context.limits)
     }
 

@@ -22,7 +22,8 @@ final class ReadPacer {
     private static let waitingReadBytes = 1 << 10
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
-        (self.context, self.replicaClient) = (context, replicaClient)
+        self.context = context
+        self.replicaClient = replicaClient
     }
 
     /// Drops the postponed reads when the event loop has stopped.
@@ -89,7 +90,8 @@ final class ReadPacer {
             }
             waiting.removeFirst(done)
             context.memory.charge(-done * Self.waitingReadBytes)
-            (busyMilliseconds, isScheduled) = (0, false)
+            busyMilliseconds = 0
+            isScheduled = false
             if !waiting.isEmpty { schedule() }
         }
     }

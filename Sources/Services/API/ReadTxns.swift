@@ -16,7 +16,9 @@ final class ReadTxns {
     private let allowance: ProcessorAllowance
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
         queue = ReadTxnQueue(context.memory)
         let environment = context.environment
         allowance = ProcessorAllowance(
@@ -46,7 +48,8 @@ final class ReadTxns {
     /// Runs as many queued transactions as fit into one step; long range reads run between these steps.
     private func schedule() {
         context.environment.step { [self] in
-            var (done, work) = (0, 0)
+            var done = 0
+            var work = 0
             let startTime = context.environment.now
             while done < queue.waiting.count, work < RangeLimits.workPerStep,
                 context.environment.now.since(startTime) < ReadPacer.stepMilliseconds
@@ -89,7 +92,8 @@ final class ReadTxns {
                 failure = error
                 return .done([])
             }
-            let (before, loads) = (reader.work, reader.connection.pageLoads)
+            let before = reader.work
+            let loads = reader.connection.pageLoads
             defer {
                 let load = RangeLimits.workPerStep / RangeLimits.pageLoadsPerStep
                 work = reader.work - before + (reader.connection.pageLoads - loads) * load

@@ -152,7 +152,8 @@ package final class ReplicaClient {
         var request = ReplicaRequest(
             origin: .call(ticket), body: body, byteCount: byteCount, principal: principal,
             encoded: encoded)
-        (request.isLightlyLoaded, request.isBurst) = (isLightlyLoaded, isBurst)
+        request.isLightlyLoaded = isLightlyLoaded
+        request.isBurst = isBurst
         if let load { request.connection = number(of: load) }
         // Make the request expire somewhat before the call times out, so that the replica does not start or forward it
         // after the client has received the timeout.

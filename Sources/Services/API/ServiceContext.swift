@@ -138,7 +138,8 @@ package struct RouterLimits: Sendable {
         snapshotOverlayBytesMax = budget.pinnedBytes
         partsHeldBytesMax = min(partsHeldBytesMax, budget.listBytes / loops)
         partsEncodedBytesMax = budget.encodedListBytes(loops: loops)
-        (listBytesMax, responseBytesMax) = (budget.listBytes, budget.messageBytes)
+        listBytesMax = budget.listBytes
+        responseBytesMax = budget.messageBytes
         snapshotBytes = budget.snapshotBytes
         keepAlivesMax = budget.keepAlivesMax
     }

@@ -18,9 +18,10 @@ final class AuthService {
         _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
         _ pacer: ReadPacer
     ) {
-        (self.context, self.replicaClient, self.auth, self.pacer) = (
-            context, replicaClient, auth, pacer
-        )
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
+        self.pacer = pacer
     }
 
     var handlers: [Method: MethodHandler] {
@@ -98,7 +99,12 @@ final class AuthService {
             // The role "root" stores no permissions, so report its implicit one: read and write access to all keys.
             let permissions =
                 name == AuthState.root
-                ? [.with { ($0.kind, $0.rangeEnd) = (2, [0]) }]
+                ? [
+                    .with {
+                        $0.kind = 2
+                        $0.rangeEnd = [0]
+                    }
+                ]
                 : role.permissions.map(WirePermission.init)
             var writer = ProtoWriter()
             writer.authRoleGetResponse(context.newestHeader, permissions: permissions)

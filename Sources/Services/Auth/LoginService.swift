@@ -19,7 +19,9 @@ final class LoginService {
     private var checks: PasswordChecks
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
         checks = PasswordChecks(context.memory)
     }
 
@@ -46,7 +48,8 @@ final class LoginService {
         _ call: any ServiceCall, _ request: AuthenticateRequest
     ) throws(CallFailure) {
         let name = request.name.utf8Bytes
-        let (user, revision) = (auth.state.user(name), auth.state.revision)
+        let user = auth.state.user(name)
+        let revision = auth.state.revision
         if let user, user.hasNoPassword { throw CallFailure(.noPasswordUser) }
         try check(request.password.utf8Bytes, user?.hash ?? [], of: name, for: call) {
             () throws(CallFailure) in
@@ -90,7 +93,8 @@ final class LoginService {
 
     /// Verifies a password on another thread, or polls while another event loop verifies the same password.
     private func compare(_ check: PasswordCheck) {
-        let (cache, now) = (auth.settings.passwords, context.environment.now)
+        let cache = auth.settings.passwords
+        let now = context.environment.now
         let callers = check.logins.map { $0.call }.filter { $0.isOpen }
         // Check the cache again, because another loop may have verified the password since the last lookup.
         guard !callers.isEmpty, !cache.renewIfPresent(check.digest, now: now) else {

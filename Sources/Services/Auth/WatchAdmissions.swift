@@ -18,7 +18,8 @@ final class WatchAdmissions {
     private var isRequesting = false
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
-        (self.context, self.replicaClient) = (context, replicaClient)
+        self.context = context
+        self.replicaClient = replicaClient
     }
 
     var hasUnconfirmed: Bool { confirmed < newest }

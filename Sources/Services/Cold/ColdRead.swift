@@ -37,7 +37,11 @@ final class ColdRead {
     }
 
     /// Records an attempt that did not stop.
-    func advanced() { (waits, repeats, position) = (false, 0, nil) }
+    func advanced() {
+        waits = false
+        repeats = 0
+        position = nil
+    }
 
     /// Fetches a page and the rows that follow, and calls `resume` in a later turn.
     func fetch(
@@ -53,10 +57,13 @@ final class ColdRead {
                 fetch(page, ahead: ahead, of: pages, on: environment, then: resume)
             }
         }
-        (misses, repeats, position) = (misses + 1, ahead == position ? repeats + 1 : 1, ahead)
+        misses = misses + 1
+        repeats = ahead == position ? repeats + 1 : 1
+        position = ahead
         let rows = misses > Self.singlePagesMax ? ahead : nil
         let done = { [self] (isFetched: Bool) in
-            (isFetching, waits) = (false, !isFetched || repeats >= Self.repeatsMax)
+            isFetching = false
+            waits = !isFetched || repeats >= Self.repeatsMax
             resume()
         }
         let work: @Sendable () -> Bool = {

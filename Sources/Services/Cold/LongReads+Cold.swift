@@ -50,7 +50,8 @@ extension LongReads {
         }
         let isAccepted = context.environment.readDisk(.bulk, work) { [self] _ in
             // The step's statements must be released here, because their connection belongs to this loop again.
-            (step.body, read.detachedStep) = (nil, nil)
+            step.body = nil
+            read.detachedStep = nil
             guard !step.isCanceled else { return end(read) }
             advance(read, after: step.result)
         }

@@ -11,7 +11,10 @@ final class CoordinationService {
     private unowned let router: RequestRouter
     private let replicaClient: ReplicaClient
 
-    init(_ router: RequestRouter) { (self.router, replicaClient) = (router, router.replicaClient) }
+    init(_ router: RequestRouter) {
+        self.router = router
+        replicaClient = router.replicaClient
+    }
 
     var handlers: [Method: MethodHandler] {
         [
@@ -60,8 +63,10 @@ final class CoordinationService {
             expiredMessage: EtcdError.campaignExpired.rawValue
         ) { [replicaClient] entry in
             let leader = LeaderKey.with {
-                ($0.name, $0.key) = (request.name, entry.key)
-                ($0.revision, $0.lease) = (entry.createRevision, entry.lease)
+                $0.name = request.name
+                $0.key = entry.key
+                $0.revision = entry.createRevision
+                $0.lease = entry.lease
             }
             var writer = ProtoWriter()
             writer.campaignResponse(entry.enqueueHeader, leader: leader)
@@ -77,7 +82,9 @@ final class CoordinationService {
     ) throws(CallFailure) {
         guard let leader = request.leader else { throw CallFailure(.leaderFieldMissing) }
         let put = PutRequest.with {
-            ($0.key, $0.value, $0.lease) = (leader.key, request.value, leader.lease)
+            $0.key = leader.key
+            $0.value = request.value
+            $0.lease = leader.lease
             // Keep the key's lease if none is given: a key that never expires would block all later candidates.
             $0.ignoreLease = leader.lease == 0
         }

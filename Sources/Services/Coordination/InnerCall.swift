@@ -70,7 +70,8 @@ final class InnerWatch: ServiceCall {
         onMessage: @escaping (Result<[UInt8], RPCStatus>) -> Void
     ) {
         self.outer = outer
-        (environment, memory) = (context.environment, context.memory.shared)
+        environment = context.environment
+        memory = context.memory.shared
         self.onMessage = onMessage
     }
 

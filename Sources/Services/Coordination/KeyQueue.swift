@@ -86,9 +86,14 @@ package final class KeyQueue {
     private func enter() {
         // A negative lease ID is written with a minus sign, as in etcd.
         key = Bytes(prefix.array + Array(String(lease, radix: 16).utf8))
-        let own = RangeRequest.with { ($0.key, $0.keysOnly) = (key, true) }
+        let own = RangeRequest.with {
+            $0.key = key
+            $0.keysOnly = true
+        }
         let put = PutRequest.with {
-            ($0.key, $0.value, $0.lease) = (key, value ?? Bytes(), lease)
+            $0.key = key
+            $0.value = value ?? Bytes()
+            $0.lease = lease
         }
         let oldest = RequestOp.range(KeyQueue.oldest(under: prefix, keysOnly: true))
         var request = TxnRequest.with {
@@ -99,10 +104,16 @@ package final class KeyQueue {
         if let value {
             // Update an existing value in this transaction, or observers could see the old value first (Rules.md X4).
             let isSame = Compare.with {
-                ($0.target, $0.key, $0.operand) = (.value, key, .value(value))
+                $0.target = .value
+                $0.key = key
+                $0.operand = .value(value)
             }
             request.failure.append(
-                .txn(.with { ($0.compare, $0.failure) = ([isSame], [.put(put)]) }))
+                .txn(
+                    .with {
+                        $0.compare = [isSame]
+                        $0.failure = [.put(put)]
+                    }))
         }
         router.callInternally(.txn, request, for: call) {
             [self] (result: Result<ReceivedTxnResponse, RPCStatus>) in
@@ -153,7 +164,8 @@ package final class KeyQueue {
 
     private func watch(_ older: Bytes, from revision: Int64) {
         let request = WatchCreateRequest.with {
-            ($0.key, $0.startRevision) = (older, revision)
+            $0.key = older
+            $0.startRevision = revision
             $0.filters = [WatchCreateRequest.filterNoPut]
         }
         watch = router.observe(request, for: call) { [self] result in
@@ -180,7 +192,10 @@ package final class KeyQueue {
 
     /// Checks that the caller's key still exists: its lease may have expired during the wait.
     private func verifyOwnKey() {
-        let request = RangeRequest.with { ($0.key, $0.keysOnly) = (key, true) }
+        let request = RangeRequest.with {
+            $0.key = key
+            $0.keysOnly = true
+        }
         router.callInternally(.range, request, for: call) {
             [self] (result: Result<ReceivedRangeResponse, RPCStatus>) in
             guard !isFinished else { return }
@@ -232,12 +247,15 @@ package final class KeyQueue {
         var deletion = KeyQueue.deletion(of: key, createRevision)
         if !hasServerLease {
             let isFirst = Compare.with {
-                ($0.key, $0.rangeEnd) = (prefix, KeyQueue.end(of: prefix))
-                ($0.target, $0.result) = (.create, .greater)
+                $0.key = prefix
+                $0.rangeEnd = KeyQueue.end(of: prefix)
+                $0.target = .create
+                $0.result = .greater
                 $0.operand = .createRevision(createRevision - 1)
             }
             deletion = .with { [deletion] in
-                ($0.compare, $0.failure) = ([isFirst], [.txn(deletion)])
+                $0.compare = [isFirst]
+                $0.failure = [.txn(deletion)]
             }
         }
         var credentials = call.credentials
@@ -262,8 +280,12 @@ package final class KeyQueue {
     /// A request for the key with the lowest create revision under a prefix.
     static func oldest(under prefix: Bytes, keysOnly: Bool = false) -> RangeRequest {
         .with {
-            ($0.key, $0.rangeEnd, $0.limit) = (prefix, end(of: prefix), 1)
-            ($0.sortTarget, $0.sortOrder, $0.keysOnly) = (.create, .ascend, keysOnly)
+            $0.key = prefix
+            $0.rangeEnd = end(of: prefix)
+            $0.limit = 1
+            $0.sortTarget = .create
+            $0.sortOrder = .ascend
+            $0.keysOnly = keysOnly
         }
     }
 
@@ -274,7 +296,8 @@ package final class KeyQueue {
 
     static func compare(_ key: Bytes, createRevision: Int64) -> Compare {
         .with {
-            ($0.key, $0.target) = (key, .create)
+            $0.key = key
+            $0.target = .create
             $0.operand = .createRevision(createRevision)
         }
     }

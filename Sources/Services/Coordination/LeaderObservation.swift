@@ -43,7 +43,8 @@ package final class LeaderObservation {
     /// Waits until the election has a candidate.
     private func waitForFirst(from revision: Int64) {
         let request = WatchCreateRequest.with {
-            ($0.key, $0.rangeEnd) = (prefix, KeyQueue.end(of: prefix))
+            $0.key = prefix
+            $0.rangeEnd = KeyQueue.end(of: prefix)
             $0.filters = [WatchCreateRequest.filterNoDelete]
         }
         watch(request, from: revision) { [self] response in

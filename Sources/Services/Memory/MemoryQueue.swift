@@ -27,9 +27,9 @@ final class MemoryQueue {
     static let readersMillisecondsMax: UInt64 = 30_000
 
     init(_ memory: MemoryAccount, _ environment: any LoopEnvironment, timeoutMilliseconds: UInt64) {
-        (self.memory, self.environment, self.timeoutMilliseconds) = (
-            memory, environment, timeoutMilliseconds
-        )
+        self.memory = memory
+        self.environment = environment
+        self.timeoutMilliseconds = timeoutMilliseconds
     }
 
     /// Calls `resume` with true once `fits` returns true, or with false when the call has waited too long.

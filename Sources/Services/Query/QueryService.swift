@@ -17,7 +17,9 @@ package final class QueryOperation {
     let charge: MemoryCharge
 
     init(_ call: any ServiceCall, _ query: Query, charge: MemoryCharge) {
-        (self.call, self.query, self.charge) = (call, query, charge)
+        self.call = call
+        self.query = query
+        self.charge = charge
     }
 }
 
@@ -28,7 +30,9 @@ final class QueryService {
     private let auth: LoopAuth
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
-        (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
     }
 
     var handlers: [Method: MethodHandler] { [.query: MethodHandler(execute)] }
@@ -98,7 +102,8 @@ final class QueryService {
 
     /// Fetches the next part of the result on a background thread, unless the client's buffer is full.
     func advance(_ operation: QueryOperation) {
-        let (call, query) = (operation.call, operation.query)
+        let call = operation.call
+        let query = operation.query
         guard !operation.isReading, call.isOpen, call.bufferedBytes < LongReads.partsBufferedMax
         else {
             return

@@ -36,8 +36,11 @@ final class RelayClient {
         _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
         _ barrier: SourceBarrier, deliver: @escaping (LoopMessage) -> Void
     ) {
-        (self.context, self.replicaClient, self.auth) = (context, replicaClient, auth)
-        (self.barrier, self.deliver) = (barrier, deliver)
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
+        self.barrier = barrier
+        self.deliver = deliver
         pending = QueueShare(of: .relayedWrites, in: context.memory)
     }
 
@@ -167,7 +170,8 @@ final class RelayClient {
         else { return task.finish(.ok) }
         try refuseLargeDeletion(request.body, memoryBytes: record.relay.memoryBytes)
         // The source gets what was authorized, not the client's bytes, which it might decode differently.
-        let (bytes, epoch) = (message.encoded(), record.epoch)
+        let bytes = message.encoded()
+        let epoch = record.epoch
         try context.admit(call, bytes: 2 * bytes.count)
         relay(
             RelayRequest(

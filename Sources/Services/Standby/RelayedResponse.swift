@@ -15,7 +15,8 @@ package struct RelayedResponse {
 
     package init(_ message: [UInt8], to method: Method) throws(WireError) {
         hasChangedKeys = method == .put
-        var (reader, start) = (ProtoReader(message), 0)
+        var reader = ProtoReader(message)
+        var start = 0
         while let field = try reader.nextField() {
             switch (method, field.number) {
             case (_, 1): try reader.message(field, into: &header)

@@ -33,12 +33,16 @@ final class SourceBarrier {
     private var hasOverlapTimer = false
 
     init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
-        (self.context, self.replicaClient) = (context, replicaClient)
+        self.context = context
+        self.replicaClient = replicaClient
         waiters = RevisionWaiters(context)
     }
 
     func abandon() {
-        (current, next, probes, probedCount) = ([], [], [:], 0)
+        current = []
+        next = []
+        probes = [:]
+        probedCount = 0
         waiters.abandon()
     }
 

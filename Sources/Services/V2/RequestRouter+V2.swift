@@ -20,8 +20,10 @@ package struct V2Client {
         credentials: Credentials, load: ConnectionLoad?, remoteAddress: String? = nil,
         login: V2Login? = nil
     ) {
-        (self.credentials, self.load) = (credentials, load)
-        (self.remoteAddress, self.login) = (remoteAddress, login)
+        self.credentials = credentials
+        self.load = load
+        self.remoteAddress = remoteAddress
+        self.login = login
     }
 
     /// A client whose only credential is a discovery token.

@@ -83,7 +83,8 @@ extension RequestRouter {
         _ user: V2User, _ command: V2Command, for call: InnerCall, by client: V2Client
     ) throws(CallFailure) {
         try users.hash(call, user.password, for: .userAdd) { (hash) throws(CallFailure) in
-            var (user, command) = (user, command)
+            var user = user
+            var command = command
             user.password = hash
             command.value = Bytes(user.json)
             try self.submit(command, for: call, by: client)

@@ -66,7 +66,10 @@ package final class V2Logins {
             return nil
         }
         let revision = router.auth.state.revision
-        if self.revision != revision { (tokens, self.revision) = ([:], revision) }
+        if self.revision != revision {
+            tokens = [:]
+            self.revision = revision
+        }
         let digest = SHA256.of(Array(authorization.utf8))
         if let token = tokens[digest] {
             let known = check(Credentials(token: token), of: anonymous)

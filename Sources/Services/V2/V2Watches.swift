@@ -111,7 +111,10 @@ package final class V2Watches {
             end()
             return nil
         }
-        if watches.isEmpty { (next, wereAllCreatedWithAuth) = (response.index + 1, true) }
+        if watches.isEmpty {
+            next = response.index + 1
+            wereAllCreatedWithAuth = true
+        }
         wereAllCreatedWithAuth = wereAllCreatedWithAuth && router.auth.state.isEnabled
         watches[eventFilter.path, default: []].append(watch)
         // A discovery token does not depend on users or roles, so it needs no second check.
@@ -152,7 +155,8 @@ package final class V2Watches {
     /// Finishes all watches, for example when the member stops or stalls.
     package func endAll() {
         let all = watches.sorted { $0.key.lexicographicallyPrecedes($1.key) }.flatMap(\.value)
-        (watches, unconfirmed) = ([:], [])
+        watches = [:]
+        unconfirmed = []
         for watch in all { watch.end() }
     }
 

@@ -175,7 +175,8 @@ final class CatchUpStep {
             // `RevisionTransfer` streams the revision to that watch. The other recipients wait for a later step.
             for watcher in recipients {
                 if !watcher.pending.isEmpty {
-                    (watcher.nextRevision, watcher.awaitsTransfer) = (revision, true)
+                    watcher.nextRevision = revision
+                    watcher.awaitsTransfer = true
                 }
                 release(watcher)
             }

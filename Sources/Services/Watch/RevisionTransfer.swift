@@ -21,7 +21,8 @@ final class RevisionTransfer {
     private var position: PackedRevision?
 
     init(_ watcher: Watcher) {
-        (self.watcher, revision) = (watcher, watcher.nextRevision)
+        self.watcher = watcher
+        revision = watcher.nextRevision
         position = PackedRevision(main: revision)
     }
 
@@ -37,7 +38,8 @@ final class RevisionTransfer {
         }
         unsentBytes += byteCount
         guard position == nil else { return }
-        (isMeasured, position) = (true, PackedRevision(main: revision))
+        isMeasured = true
+        position = PackedRevision(main: revision)
     }
 
     /// The next events: as many as fit into `bytesMax`, or a single larger one.
@@ -66,7 +68,8 @@ final class RevisionTransfer {
         let bound = reader.stepBudget
         let cursor = try ChangeCursor(reader: reader, from: start)
         defer { cursor.close() }
-        var (count, demand) = (0, Demand.more)
+        var count = 0
+        var demand = Demand.more
         while try cursor.next(), cursor.revision.main == revision {
             position = cursor.revision
             let isStepOver =

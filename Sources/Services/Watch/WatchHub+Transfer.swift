@@ -65,7 +65,8 @@ extension WatchHub {
             return interrupt(transfer)
         }
         if transfer.hasBegun, transfer.unsentBytes == 0 {
-            (watcher.nextRevision, watcher.hasRecentEvents) = (transfer.revision + 1, true)
+            watcher.nextRevision = transfer.revision + 1
+            watcher.hasRecentEvents = true
             finish(transfer)
         } else if !watcher.wantsFragments, transfer.unsentBytes > limits.revisionBytesMax {
             finish(transfer)
@@ -81,7 +82,8 @@ extension WatchHub {
     private func sendPart(_ transfer: RevisionTransfer, _ reader: KeyReader) throws(StorageError)
         -> Bool
     {
-        let (watcher, call) = (transfer.watcher, transfer.watcher.stream.call)
+        let watcher = transfer.watcher
+        let call = transfer.watcher.stream.call
         var head = WatchResponseHead(header: header(transfer.revision), watchID: watcher.id)
         let length = head.encodedSize + transfer.unsentBytes
         let fragmentBytes = fragmentBytesMax - head.encodedSize - Self.fragmentFlagBytes
@@ -125,7 +127,8 @@ extension WatchHub {
 
     private func finish(_ transfer: RevisionTransfer) {
         let stream = transfer.watcher.stream
-        (stream.transfer, transfer.watcher.awaitsTransfer) = (nil, false)
+        stream.transfer = nil
+        transfer.watcher.awaitsTransfer = false
         if stream.deferred.count >= WatchLimits.deferredResponsesMax {
             stream.call.resumeReceiving()
         }

@@ -20,9 +20,10 @@ final class WatchService {
     init(
         _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub
     ) {
-        (self.context, self.replicaClient, self.auth, self.hub) = (
-            context, replicaClient, auth, hub
-        )
+        self.context = context
+        self.replicaClient = replicaClient
+        self.auth = auth
+        self.hub = hub
         admissions = WatchAdmissions(context, replicaClient)
     }
 

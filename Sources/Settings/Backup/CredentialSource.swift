@@ -16,7 +16,9 @@ package struct AccessKey: Equatable, Sendable {
     var origin = ""
 
     package init(id: String, secret: String, sessionToken: String) {
-        (self.id, self.secret, self.sessionToken) = (id, secret, sessionToken)
+        self.id = id
+        self.secret = secret
+        self.sessionToken = sessionToken
     }
 }
 
@@ -226,15 +228,14 @@ struct CredentialChain {
         let requirement: String
         switch name {
         case "Environment":
-            (found, requirement) = (try environmentKey(), "AWS_ACCESS_KEY_ID is not set")
+            found = try environmentKey()
+            requirement = "AWS_ACCESS_KEY_ID is not set"
         case "EcsContainer":
-            (found, requirement) = (
-                try container(), "no AWS_CONTAINER_CREDENTIALS_* variable is set"
-            )
+            found = try container()
+            requirement = "no AWS_CONTAINER_CREDENTIALS_* variable is set"
         case "Ec2InstanceMetadata":
-            (found, requirement) = (
-                try instance(isRequested: true), "AWS_EC2_METADATA_DISABLED is true"
-            )
+            found = try instance(isRequested: true)
+            requirement = "AWS_EC2_METADATA_DISABLED is true"
         default:
             throw profile.error(
                 "credential_source must be Environment, EcsContainer or Ec2InstanceMetadata")

@@ -83,7 +83,10 @@ package enum BootstrapPlan: Equatable, Sendable {
     package static func replacement(of old: MemberRow, _ configuration: Configuration)
         -> MemberReplaceRequest
     {
-        .with { ($0.oldID, $0.name) = (old.id, configuration.name) }
+        .with {
+            $0.oldID = old.id
+            $0.name = configuration.name
+        }
     }
 }
 

@@ -79,7 +79,8 @@ package struct ClusterDiscovery {
     let names: any NameService
 
     package init(configuration: Configuration, names: any NameService) {
-        (self.configuration, self.names) = (configuration, names)
+        self.configuration = configuration
+        self.names = names
     }
 
     /// Queries all SRV records and identifies this member's by address and port.

@@ -17,7 +17,9 @@ package struct Registration: Equatable, Sendable {
     package let order: Int64
 
     package init(id: String, text: String, order: Int64) {
-        (self.id, self.text, self.order) = (id, text, order)
+        self.id = id
+        self.text = text
+        self.order = order
     }
 }
 

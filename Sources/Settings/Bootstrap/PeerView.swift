@@ -17,7 +17,9 @@ struct PeerView {
 
     /// - Parameter running: nil if no peer responded.
     init(_ configuration: Configuration, _ own: InitialMember, _ running: BootstrapResponse?) {
-        (self.configuration, self.own, self.running) = (configuration, own, running)
+        self.configuration = configuration
+        self.own = own
+        self.running = running
         initialIdentity = Identity(
             clusterID: ClusterIdentity.clusterID(
                 memberIDs: configuration.initialMemberRows.map(\.id)),

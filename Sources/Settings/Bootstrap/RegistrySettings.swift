@@ -77,6 +77,9 @@ package struct WebURL: Equatable, Sendable, CustomStringConvertible {
         guard !url.host.isEmpty,
             path.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7f && !"?#".utf8.contains($0) })
         else { throw formatError }
-        (self.isSecure, host, port, self.path) = (isSecure, url.host, url.port, String(path))
+        self.isSecure = isSecure
+        host = url.host
+        port = url.port
+        self.path = String(path)
     }
 }

@@ -64,15 +64,26 @@ extension ClusterSetting {
             let units: [(Int64, String)] = [
                 (1 << 30, "GiB"), (1 << 20, "MiB"), (1_000_000_000, "GB"), (1_000_000, "MB"),
             ]
-            (text, number) = (bytes == 0 ? Self.off : Self.exact(bytes, units, or: ""), bytes)
-        case .bucket: (text, number) = (backup.bucket?.description ?? "", 0)
-        case .continuous: (text, number) = ("\(backup.isContinuous)", backup.isContinuous ? 1 : 0)
+            text = bytes == 0 ? Self.off : Self.exact(bytes, units, or: "")
+            number = bytes
+        case .bucket:
+            text = backup.bucket?.description ?? ""
+            number = 0
+        case .continuous:
+            text = "\(backup.isContinuous)"
+            number = backup.isContinuous ? 1 : 0
         case .rpo: (text, number) = Self.shown(backup.rpo)
         case .archiveRetention: (text, number) = Self.shown(backup.retention)
         case .interval: (text, number) = Self.shown(backup.interval)
-        case .keep: (text, number) = ("\(backup.keep)", Int64(backup.keep))
+        case .keep:
+            text = "\(backup.keep)"
+            number = Int64(backup.keep)
         }
-        return .with { ($0.name, $0.text, $0.number) = (rawValue, text, number) }
+        return .with {
+            $0.name = rawValue
+            $0.text = text
+            $0.number = number
+        }
     }
 
     fileprivate static func shown(_ period: Duration) -> (text: String, milliseconds: Int64) {
@@ -97,9 +108,8 @@ extension Configuration {
         let defaults = overridden(
             by: ClusterSetting.allCases.map { setting in
                 .with {
-                    ($0.name, $0.text) = (
-                        setting.rawValue, FlagTable.flag(named: setting.flag)?.defaultText ?? ""
-                    )
+                    $0.name = setting.rawValue
+                    $0.text = FlagTable.flag(named: setting.flag)?.defaultText ?? ""
                 }
             })
         return ClusterSetting.allCases.filter { $0.value(in: self) != $0.value(in: defaults) }

@@ -112,7 +112,8 @@ extension Configuration {
         if standby.password.isEmpty,
             case (let name, let password?) = standby.user.splitOnce(at: ":")
         {
-            (standby.user, standby.password) = (name, password)
+            standby.user = name
+            standby.password = password
         }
         guard standby.user.isEmpty == standby.password.isEmpty else {
             throw .conflict(text: "--martlet-standby-user and its password must be given together")

@@ -42,7 +42,10 @@ final class Comparison {
         return age < 0 || store.record.needsComparison ? .max : age
     }
 
-    func restart() { (cursor, milliseconds) = ([0], 0) }
+    func restart() {
+        cursor = [0]
+        milliseconds = 0
+    }
 
     /// Restarts once for an operator's task, which a reconnection does not begin again.
     func restart(for task: StandbyTask) {
@@ -64,11 +67,13 @@ final class Comparison {
         let page = try store.page(
             from: key, at: store.revision, keysMax: Self.keysPerPage, bytesMax: Self.bytesPerPage)
         let isCompared = try page.compare(with: source)
-        let (end, duration) = (store.host.now, store.host.now.since(start))
+        let end = store.host.now
+        let duration = store.host.now.since(start)
         let pause = max(Self.pauseMillisecondsMin, duration)
         nextPage = end.advanced(milliseconds: pause)
         guard isCompared else { return false }
-        (cursor, milliseconds) = (page.end, milliseconds + duration)
+        cursor = page.end
+        milliseconds = milliseconds + duration
         guard cursor == nil else { return true }
         schedule.ran(for: milliseconds, until: end)
         try store.apply(.compared(second: store.host.second))

@@ -20,7 +20,9 @@ struct KeyPage {
         from start: Bytes, before limit: Bytes? = nil, at revision: Int64, keysMax: Int = .max,
         bytesMax: Int = .max, _ reader: KeyReader, _ view: StoreView
     ) throws(StorageError) {
-        (self.start, end, self.revision) = (start, limit, revision)
+        self.start = start
+        end = limit
+        self.revision = revision
         let cursor = try RangeCursor.make(
             reader: reader, bounds: KeyBounds(key: start, rangeEnd: limit ?? [0]),
             at: revision < view.revision ? revision : nil, values: .full)
@@ -47,9 +49,10 @@ struct KeyPage {
     /// etcd walks the whole range whatever the limit, so the range ends with the page.
     var request: RangeRequest {
         .with {
-            ($0.key, $0.rangeEnd, $0.limit, $0.revision) = (
-                start, end ?? [0], Int64(keys.count + 1), revision
-            )
+            $0.key = start
+            $0.rangeEnd = end ?? [0]
+            $0.limit = Int64(keys.count + 1)
+            $0.revision = revision
         }
     }
 
@@ -89,8 +92,12 @@ extension StandbyStore {
 extension WireKeyValue {
     init(_ key: Bytes, _ record: KeyRecord, value: Bytes) {
         self = .with {
-            ($0.key, $0.value, $0.lease, $0.version) = (key, value, record.lease, record.version)
-            ($0.createRevision, $0.modRevision) = (record.createRevision, record.revision.main)
+            $0.key = key
+            $0.value = value
+            $0.lease = record.lease
+            $0.version = record.version
+            $0.createRevision = record.createRevision
+            $0.modRevision = record.revision.main
         }
     }
 }

@@ -53,9 +53,8 @@ extension StandbyStore {
         #if SIMULATION
             if StandbyBug.replacedWithoutBackup.isPlanted { return "" }
         #endif
-        let (deadline, number) = (
-            host.now.advanced(milliseconds: Self.backupWaitMilliseconds), task?.number
-        )
+        let deadline = host.now.advanced(milliseconds: Self.backupWaitMilliseconds)
+        let number = task?.number
         let reason =
             "the source has compacted revision \(revision), and the standby waits for its backup of that; "
             + "the log has any failure of a backup"

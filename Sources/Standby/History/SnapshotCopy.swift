@@ -21,7 +21,8 @@ extension StandbyStore {
         throws(StandbyFailure)
     {
         let last = try measure(snapshot)
-        let (users, rows) = (try spooling(snapshot.users), try spooling(snapshot.leases))
+        let users = try spooling(snapshot.users)
+        let rows = try spooling(snapshot.leases)
         guard last >= header.revision else {
             throw .failed("the snapshot comes from a member that lags")
         }
@@ -39,13 +40,15 @@ extension StandbyStore {
         try apply(.users(users, second: second))
         let ids = Set(rows.map(\.id))
         try apply(leases: rows, removed: try leases().map(\.id).filter { !ids.contains($0) })
-        var (changes, bytes): ([SourceChange], Int) = ([], 0)
+        var changes: [SourceChange] = []
+        var bytes: Int = 0
         try forEachChange(in: snapshot) { (change) throws(StandbyFailure) in
             changes.append(change)
             bytes += change.byteCount
             guard bytes >= commandBytes else { return }
             try apply(rows: changes)
-            (changes, bytes) = ([], 0)
+            changes = []
+            bytes = 0
         }
         try apply(rows: changes)
         try apply(.endCopy(revision: last, sourceClusterID: header.clusterID))
@@ -54,7 +57,8 @@ extension StandbyStore {
 
     /// Checks the snapshot against the standby's limits, and returns its revision.
     private func measure(_ snapshot: SourceSnapshot) throws(StandbyFailure) -> Int64 {
-        var (last, bytes) = (max(1, snapshot.compacted), 0)
+        var last = max(1, snapshot.compacted)
+        var bytes = 0
         try forEachChange(in: snapshot) { (change) throws(StandbyFailure) in
             let size = change.key.count + change.value.count
             guard size <= options.budget.messageBytes else {
@@ -62,7 +66,8 @@ extension StandbyStore {
                     "the source has a value of \(Units.size(size)): raise the standby's memory limit"
                 )
             }
-            (last, bytes) = (max(last, change.record.revision.main), bytes + size + Self.rowBytes)
+            last = max(last, change.record.revision.main)
+            bytes = bytes + size + Self.rowBytes
         }
         bytes += bytes / 8
         guard bytes <= options.quotaBytes ?? .max else {

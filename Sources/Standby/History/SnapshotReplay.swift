@@ -13,7 +13,8 @@ extension StandbyStore {
         guard snapshot.compacted <= revision else { throw .overtaken }
         let known = Dictionary(uniqueKeysWithValues: try leases().map { ($0.id, $0.timeToLive) })
         try apply(leases: try spooling(snapshot.leases).filter { known[$0.id] != $0.timeToLive })
-        let (start, bytesMax) = (revision, options.budget.sourceMessageBytes)
+        let start = revision
+        let bytesMax = options.budget.sourceMessageBytes
         var buffer = RevisionBuffer(after: start)
         try forEachChange(in: snapshot) { (change) throws(StandbyFailure) in
             let main = change.record.revision.main
@@ -50,13 +51,16 @@ extension StandbyStore {
         in snapshot: SourceSnapshot, _ body: (SourceChange) throws(StandbyFailure) -> Void
     ) throws(StandbyFailure) {
         snapshot.rewind()
-        var (count, bytes) = (0, 0)
+        var count = 0
+        var bytes = 0
         while let change = try spooling(snapshot.nextChange) {
             try body(change)
-            (count, bytes) = (count + 1, bytes + change.byteCount)
+            count = count + 1
+            bytes = bytes + change.byteCount
             guard count >= 1000 || bytes >= 1 << 20 else { continue }
             try pause(milliseconds: 0)
-            (count, bytes) = (0, 0)
+            count = 0
+            bytes = 0
         }
     }
 }

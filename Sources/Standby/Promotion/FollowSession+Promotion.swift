@@ -63,7 +63,8 @@ extension FollowSession {
     private func check(_ task: StandbyTask, after start: Int64) throws(StandbyFailure)
         -> StandbyCommand.Change
     {
-        var (task, checked) = (task, start)
+        var task = task
+        var checked = start
         func refusal(through header: ResponseHeader) throws(StandbyFailure) -> StandbyCommand
             .Change?
         {

@@ -8,7 +8,8 @@ internal import Member
 extension FollowSession {
     /// The limits of this cluster that are below what the source has accepted.
     func limitWarnings(_ status: StatusResponse) throws(StandbyFailure) -> [String] {
-        let (record, options) = (store.record, store.options)
+        let record = store.record
+        let options = store.options
         var warnings: [String] = []
         if record.writeBytesMax > options.requestBytesMax {
             let isMemory = record.writeBytesMax > options.budget.messageBytes

@@ -25,14 +25,17 @@ struct QuietPeriod {
     private(set) var uncoveredPause: Int64?
 
     init(_ request: StandbyRequest, in session: FollowSession) throws(StandbyFailure) {
-        let (limit, now) = (
-            min(UInt64(clamping: request.quietMilliseconds), Self.millisecondsMax), session.now
-        )
-        (milliseconds, end) = (limit, now.advanced(milliseconds: limit))
+        let limit = min(UInt64(clamping: request.quietMilliseconds), Self.millisecondsMax)
+        let now = session.now
+        milliseconds = limit
+        end = now.advanced(milliseconds: limit)
         guard request.derivesQuietPeriod else { return }
         var (pause, observed) = try Self.pauses(in: session.store)
         #if SIMULATION
-            if StandbyBug.pausesIgnored.isPlanted { (pause, observed) = (0, Self.historySeconds) }
+            if StandbyBug.pausesIgnored.isPlanted {
+                pause = 0
+                observed = Self.historySeconds
+            }
         #endif
         // Times are whole seconds, so a pause may have been a second longer. A shorter history can hide any pause.
         if UInt64(observed) * 1000 >= limit {
@@ -55,14 +58,16 @@ struct QuietPeriod {
             let times = try RevisionTimes(connection: keys.connection)
             guard var later = try times.span(atOrBefore: .max) else { return (0, 0) }
             let start = later.second - historySeconds
-            var (longest, total): (Int64, Int64) = (0, 0)
+            var longest: Int64 = 0
+            var total: Int64 = 0
             // The first revision has the time of the standby's bootstrap.
             while later.second > start, let earlier = try times.span(atOrBefore: later.first - 1),
                 earlier.last > 1
             {
                 let pause =
                     earlier.last + 1 == later.first ? max(0, later.second - earlier.second) : 0
-                (longest, total) = (max(longest, pause), total + pause)
+                longest = max(longest, pause)
+                total = total + pause
                 later = earlier
             }
             return (longest, total)

@@ -59,9 +59,11 @@ extension SourceClient {
                 return Bytes(Array(cursor.key))
             }
             let request = RangeRequest.with {
-                ($0.key, $0.rangeEnd, $0.minModRevision, $0.keysOnly, $0.limit) = (
-                    key, next ?? [0], start + 1, true, 1
-                )
+                $0.key = key
+                $0.rangeEnd = next ?? [0]
+                $0.minModRevision = start + 1
+                $0.keysOnly = true
+                $0.limit = 1
             }
             if let found = try range(request).kvs.first { return found.modRevision }
             try store.pause(milliseconds: 10)
@@ -75,7 +77,8 @@ extension SourceClient {
             var ids = Set<Int64>()
             for key in keys {
                 let request = RangeRequest.with {
-                    ($0.key, $0.revision) = (key, revision - 1)
+                    $0.key = key
+                    $0.revision = revision - 1
                 }
                 ids.insert(
                     try range(request).kvs.first?.lease

@@ -19,7 +19,8 @@ struct WriteSizes {
             }
             current.bytes += Int64(change.key.count + change.value.count)
             current.puts += 1
-            (bytesMax, putsMax) = (max(bytesMax, current.bytes), max(putsMax, current.puts))
+            bytesMax = max(bytesMax, current.bytes)
+            putsMax = max(putsMax, current.puts)
         }
     }
 }

@@ -38,7 +38,9 @@ final class Attribution {
     private(set) var uncertain: (time: Tick, member: UInt64)?
 
     init(_ store: StandbyStore) {
-        (self.store, checked, start) = (store, store.revision, store.host.now)
+        self.store = store
+        checked = store.revision
+        start = store.host.now
         direct = store.record.relay.directWrites
         direct.observedSecond = store.host.second
     }
@@ -103,13 +105,16 @@ final class Attribution {
         let current = try store.members()
         // The last writes of a removed member have an unknown outcome.
         for former in members where !current.contains(where: { $0.id == former.id }) {
-            (heard[former.id], uncertain) = (nil, (now, former.id))
+            heard[former.id] = nil
+            uncertain = (now, former.id)
         }
         members = current
     }
 
     private func restart(after revision: Int64) {
-        (checked, start, direct.observedSecond) = (revision, now, store.host.second)
+        checked = revision
+        start = now
+        direct.observedSecond = store.host.second
         claimed = claimed.filter { $0 > revision }
     }
 
@@ -122,16 +127,16 @@ final class Attribution {
         if end > checked {
             if let revision = try lastDirectRevision(through: end, source) {
                 let keys = try changes(at: revision).prefix(Self.keysListedMax)
-                (direct.revision, direct.second, direct.keys) = (
-                    revision, store.host.second,
-                    keys.map(\.key)
-                )
+                direct.revision = revision
+                direct.second = store.host.second
+                direct.keys = keys.map(\.key)
                 lastDirectWrite = now
                 #if SIMULATION
                     if StandbyBug.directWritesIgnored.isPlanted { lastDirectWrite = nil }
                 #endif
             }
-            (checked, claimed) = (end, claimed.filter { $0 > end })
+            checked = end
+            claimed = claimed.filter { $0 > end }
         }
         if direct != store.record.relay.directWrites { try store.apply(.directWrites(direct)) }
         // The calls above apply events while they wait.

@@ -56,7 +56,8 @@ extension FollowSession {
         }
         _ = try catchUp()
         try users.synchronize(confirms: true)
-        let (time, all) = (now, try leases.synchronize(readsAll: true))
+        let time = now
+        let all = try leases.synchronize(readsAll: true)
         // The members' next reports cover the renewals and revisions up to now.
         let end = now.advanced(milliseconds: RelayLedger.reportMilliseconds * 3 / 2)
         while now < end { try step() }
@@ -66,11 +67,13 @@ extension FollowSession {
         if let (lease, seconds) = try leases.longestWait(
             among: others, interval: task.request.renewalSeconds)
         {
-            (task.refusal, task.retrySeconds) = (try directRenewal(of: lease), seconds)
+            task.refusal = try directRenewal(of: lease)
+            task.retrySeconds = seconds
         }
         if let (reason, seconds) = doubt(task.request), seconds == 0 || seconds > task.retrySeconds
         {
-            (task.refusal, task.retrySeconds) = (reason, seconds)
+            task.refusal = reason
+            task.retrySeconds = seconds
         }
         return .finishTask(task)
     }
@@ -106,7 +109,8 @@ extension FollowSession {
                 "the standby began to look for direct writes only \(ago(attribution.start))"
             )
         ]
-        let (uncertain, direct) = (attribution.uncertain, attribution.lastDirectWrite)
+        let uncertain = attribution.uncertain
+        let direct = attribution.lastDirectWrite
 
         if let (time, member) = uncertain {
             let reason =

@@ -24,7 +24,11 @@ struct RelayLedger {
         if response.lease != 0 { leases.insert(response.lease) }
     }
 
-    mutating func clear() { (revisions, leases, last) = ([], [], nil) }
+    mutating func clear() {
+        revisions = []
+        leases = []
+        last = nil
+    }
 
     /// Returns a report if one is due.
     ///
@@ -38,13 +42,16 @@ struct RelayLedger {
         let later = revisions.filter { $0 > through }
         guard isDue || later.isEmpty else { return nil }
         let report = RelayReport.with {
-            ($0.after, $0.through) = (last?.through ?? through, through)
-            ($0.revisions.values, $0.leases.values) = (
-                revisions.filter { $0 <= through }, leases.sorted()
-            )
-            ($0.certainMilliseconds, $0.hold) = (now.since(uncertain), later.isEmpty ? hold : 0)
+            $0.after = last?.through ?? through
+            $0.through = through
+            $0.revisions.values = revisions.filter { $0 <= through }
+            $0.leases.values = leases.sorted()
+            $0.certainMilliseconds = now.since(uncertain)
+            $0.hold = later.isEmpty ? hold : 0
         }
-        (revisions, leases, last) = (later, [], (through, report.hold, now))
+        revisions = later
+        leases = []
+        last = (through, report.hold, now)
         return report
     }
 }

@@ -46,9 +46,8 @@ struct RelayAssessment {
         let grace = obstacle == .lag ? Self.graceMilliseconds.lag : Self.graceMilliseconds.other
         guard let obstacle, now.since(obstructedSince ?? now) >= grace else { return condition }
         // Under NOSPACE a member stays ready, as in etcd.
-        (condition.writes, condition.isUnavailable) = (
-            .failing(reason: "\(obstacle)"), obstacle != .noSpace
-        )
+        condition.writes = .failing(reason: "\(obstacle)")
+        condition.isUnavailable = obstacle != .noSpace
         return condition
     }
 }

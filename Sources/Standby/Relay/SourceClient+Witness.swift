@@ -29,7 +29,12 @@ extension SourceClient {
         let lease: ReceivedLeaseResponse = try call(
             .leaseGrant, LeaseGrantRequest.with { $0.ttl = Self.witnessSeconds }.encoded())
         let revision = try header().revision
-        try store.apply(.witness(.with { ($0.lease, $0.revision) = (lease.id, revision) }))
+        try store.apply(
+            .witness(
+                .with {
+                    $0.lease = lease.id
+                    $0.revision = revision
+                }))
         if former.revision > 0, former.lease != lease.id { try revoke(former.lease) }
     }
 

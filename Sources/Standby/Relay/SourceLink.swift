@@ -42,7 +42,8 @@ final class SourceLink {
     private static let patienceMilliseconds: ClosedRange<UInt64> = 1000...7000
     private static let loginMilliseconds: UInt64 = 5000
     private static let statusMilliseconds: UInt64 = 1000
-    private static let (ownNumber, statusNumber): (UInt64, UInt64) = (0, 1)
+    private static let ownNumber: UInt64 = 0
+    private static let statusNumber: UInt64 = 1
     static let firstClientNumber: UInt64 = 2
     static let silence = StandbyFailure.disconnected(
         "no response: the member hangs, or has no quorum")
@@ -74,9 +75,14 @@ final class SourceLink {
         _ settings: StandbySettings,
         now: Tick
     ) {
-        (self.connection, self.endpoint, self.witness) = (connection, endpoint, witness)
+        self.connection = connection
+        self.endpoint = endpoint
+        self.witness = witness
         loginRequest = settings.loginRequest
-        (needsLogin, lastLogin, nextHeartbeat, nextStatus) = (loginRequest != nil, now, now, now)
+        needsLogin = loginRequest != nil
+        lastLogin = now
+        nextHeartbeat = now
+        nextStatus = now
     }
 
     var failure: StandbyFailure? {
@@ -109,7 +115,8 @@ final class SourceLink {
 
     func retire(_ reason: StandbyFailure, now: Tick) {
         if failure == nil {
-            (state, unconfirmedSince) = (.retired(reason), unconfirmedSince ?? now)
+            state = .retired(reason)
+            unconfirmedSince = unconfirmedSince ?? now
         }
     }
 
@@ -156,7 +163,8 @@ final class SourceLink {
             send(Self.statusNumber, .status, [])
         }
         if own == nil, let call = try beginOwnCall(expected, now: now) {
-            (own, unconfirmedSince) = ((call, now), unconfirmedSince ?? now)
+            own = (call, now)
+            unconfirmedSince = unconfirmedSince ?? now
         }
     }
 
@@ -191,11 +199,11 @@ final class SourceLink {
         guard let (call, sent) = own.take() else { return }
         switch (call, outcome) {
         case (.login, .failure(let status)) where status.isAny(of: .authNotEnabled):
-            (token, needsLogin) = ("", false)
+            token = ""
+            needsLogin = false
         case (.login, _):
-            (token, needsLogin) = (
-                (try outcome.decoded() as ReceivedAuthenticateResponse).token, false
-            )
+            token = (try outcome.decoded() as ReceivedAuthenticateResponse).token
+            needsLogin = false
         case (.heartbeat, .failure(let status)) where state == .proven:
             _ = renew(token, after: status)
         case (.heartbeat(let term, let revision), _):
@@ -203,16 +211,21 @@ final class SourceLink {
             guard header.clusterID == clusterID, header.revision >= revision,
                 header.raftTerm >= term || state == .proven
             else { throw .diverged("the endpoint leads to another cluster, or to a restored one") }
-            (heartbeat, unconfirmedSince) = ((sent, header.revision), nil)
+            heartbeat = (sent, header.revision)
+            unconfirmedSince = nil
             slowestMilliseconds = max(now.since(sent), slowestMilliseconds * 3 / 4)
             isProofDue = state == .proving || lacksProof
         case (.proof, .failure(let status)) where status.isAny(of: .compacted):
-            (state, lacksProof, unconfirmedSince) = (.proven, true, nil)
+            state = .proven
+            lacksProof = true
+            unconfirmedSince = nil
         case (.proof(let proof), _):
             guard try Self.holds(proof, by: outcome) else {
                 throw .diverged(SourceClient.separateCluster)
             }
-            (state, lacksProof, unconfirmedSince) = (.proven, false, nil)
+            state = .proven
+            lacksProof = false
+            unconfirmedSince = nil
         }
     }
 

@@ -32,7 +32,9 @@ final class SourceLinks {
     private(set) var period: (isConnected: Bool, since: Tick)
 
     init(_ settings: StandbySettings, host: any RelayHost) {
-        (self.settings, self.host, period) = (settings, host, (false, host.now))
+        self.settings = settings
+        self.host = host
+        period = (false, host.now)
     }
 
     var all: [SourceLink] { retired + [current].compactMap { $0 } + candidates }
@@ -71,7 +73,9 @@ final class SourceLinks {
         if period.isConnected == isOverdue { period = (!isOverdue, now) }
         guard let current, !isOverdue else { return dial(endpoints(), witness: witness) }
         guard !candidates.isEmpty || lastFailure != nil else { return }
-        (candidates, pauses, lastFailure) = ([], [:], nil)
+        candidates = []
+        pauses = [:]
+        lastFailure = nil
         next = ((endpoints().firstIndex(of: current.endpoint) ?? -1) + 1, now)
     }
 

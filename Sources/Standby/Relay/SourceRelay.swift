@@ -76,8 +76,12 @@ package final class SourceRelay {
         _ options: StandbyOptions, member: MemberID, pages: PageStore, status: SharedStatus,
         host: any RelayHost
     ) {
-        (self.options, self.member, self.status, self.host) = (options, member, status, host)
-        (reader, ledger) = (LoopStore(pages: pages) { _ in }, RelayLedger(now: host.now))
+        self.options = options
+        self.member = member
+        self.status = status
+        self.host = host
+        reader = LoopStore(pages: pages) { _ in }
+        ledger = RelayLedger(now: host.now)
         links = SourceLinks(options.settings, host: host)
     }
 
@@ -100,7 +104,10 @@ package final class SourceRelay {
         queue = exchange(&queue, with: []).filter { !dispatch($0) }
         publishCondition()
         guard needsLink else {
-            if open.isEmpty { (links, lag) = (SourceLinks(options.settings, host: host), []) }
+            if open.isEmpty {
+                links = SourceLinks(options.settings, host: host)
+                lag = []
+            }
             return ledger.clear()
         }
         report()
@@ -114,7 +121,9 @@ package final class SourceRelay {
         guard record.relay.isOn else {
             var condition = RelayCondition()
             if needsLink { condition.contact = contact }
-            return (status.relay.condition, assessment) = (condition, .init())
+            status.relay.condition = condition
+            assessment = .init()
+            return
         }
         let former = status.relay.condition
         var condition = assessment.condition(
@@ -184,7 +193,13 @@ package final class SourceRelay {
         report.reachesSource =
             links.period.isConnected && options.misconfiguration == nil
             && host.now.since(links.period.since) >= Self.successionMilliseconds.reached
-        host.submit(.control(.standby(.with { ($0.action, $0.report) = (.report, report) })))
+        host.submit(
+            .control(
+                .standby(
+                    .with {
+                        $0.action = .report
+                        $0.report = report
+                    })))
     }
 
     // MARK: sending
@@ -223,7 +238,8 @@ package final class SourceRelay {
 
     /// Returns false if the call has to stay in the queue.
     private func dispatch(_ pending: Pending) -> Bool {
-        let (call, now) = (pending.call, host.now)
+        let call = pending.call
+        let now = host.now
         if !record.relays || record.epoch != call.request.epoch {
             call.done(.notTaken)
         } else if now >= call.request.deadline {
@@ -241,7 +257,8 @@ package final class SourceRelay {
             call.done(.notTaken)
         } else if let link = links.ready {
             var pending = pending
-            (pending.link, pending.sent) = (link, (status.published.revision, link.token))
+            pending.link = link
+            pending.sent = (status.published.revision, link.token)
             open[nextNumber] = pending
             if !pending.isProbe { counts.sent += 1 }
             link.send(
@@ -277,7 +294,8 @@ package final class SourceRelay {
     }
 
     private func receive() {
-        let (expected, former) = (expected, links.all)
+        let expected = expected
+        let former = links.all
         for link in former {
             for (number, outcome) in link.step(expected, now: host.now) {
                 if let pending = open.removeValue(forKey: number) {
@@ -331,7 +349,10 @@ package final class SourceRelay {
 
     /// Fails a call that the source may have executed, or may still execute.
     private func giveUp(_ pending: Pending, _ status: RPCStatus) {
-        if pending.isWrite { (ledger.uncertain, counts.unknown) = (host.now, counts.unknown + 1) }
+        if pending.isWrite {
+            ledger.uncertain = host.now
+            counts.unknown = counts.unknown + 1
+        }
         pending.call.done(.failure(status))
     }
 
@@ -346,7 +367,8 @@ package final class SourceRelay {
                 if StandbyBug.unknownWriteResent.isPlanted { repeats = true }
             #endif
             guard repeats || isClosed else { continue }
-            (open[number], pending.link) = (nil, nil)
+            open[number] = nil
+            pending.link = nil
             if repeats {
                 queue.append(pending)
             } else {

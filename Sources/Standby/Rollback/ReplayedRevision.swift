@@ -8,7 +8,8 @@ internal import Storage
 
 struct ReplayedRevision {
     /// etcd's default for `--max-txn-ops`, and a size of which three levels fit into that.
-    private static let (operationsMax, groupSize) = (128, 42)
+    private static let operationsMax = 128
+    private static let groupSize = 42
 
     /// The number of changes.
     private(set) var count = 0
@@ -26,18 +27,27 @@ struct ReplayedRevision {
         let cursor = try ChangeCursor(reader: keys, from: PackedRevision(main: revision))
         defer { cursor.close() }
         while try cursor.next(), cursor.revision.main == revision {
-            let (key, record, previous) = (Bytes(Array(cursor.key)), cursor.record, cursor.previous)
+            let key = Bytes(Array(cursor.key))
+            let record = cursor.record
+            let previous = cursor.previous
             count += 1
             if count == 1 {
-                (condition.key, condition.target) = (key, .mod)
+                condition.key = key
+                condition.target = .mod
                 condition.operand = .modRevision(record.version == 1 ? 0 : previous.main)
             }
             guard !record.isLive else {
                 let value = Bytes(Array(try cursor.value()))
                 operations.append(
-                    .put(.with { ($0.key, $0.value, $0.lease) = (key, value, record.lease) }))
+                    .put(
+                        .with {
+                            $0.key = key
+                            $0.value = value
+                            $0.lease = record.lease
+                        }))
                 if record.lease != 0 { leases.insert(record.lease) }
-                (run, commonLease) = (nil, 0)
+                run = nil
+                commonLease = 0
                 continue
             }
             if count == 1 || commonLease != 0 {
@@ -65,7 +75,10 @@ struct ReplayedRevision {
         #if SIMULATION
             if StandbyBug.replayUnguarded.isPlanted { return .with { $0.success = level } }
         #endif
-        return .with { ($0.compare, $0.success) = ([condition], level) }
+        return .with {
+            $0.compare = [condition]
+            $0.success = level
+        }
     }
 
     /// Extends the last deletion to a range, if no key between the two survives.
@@ -78,7 +91,9 @@ struct ReplayedRevision {
             let isAdjacent = if case .before(let survivor) = end { key < survivor } else { true }
             if isAdjacent {
                 request.rangeEnd = Bytes(key.array + [0])
-                return (operations[operations.count - 1], run) = (.deleteRange(request), (key, end))
+                operations[operations.count - 1] = .deleteRange(request)
+                run = (key, end)
+                return
             }
         }
         operations.append(.deleteRange(.with { $0.key = key }))

@@ -31,9 +31,9 @@ final class Rollback {
 
     init(_ store: StandbyStore) {
         succession = Succession(store)
-        (self.store, number, endpoints) = (
-            store, store.record.rollback.number, SourceEndpoints(store)
-        )
+        self.store = store
+        number = store.record.rollback.number
+        endpoints = SourceEndpoints(store)
     }
 
     private var now: Tick { store.host.now }
@@ -69,7 +69,8 @@ final class Rollback {
         }
         let isReady = (session.isClose || !trend.wasGaining) && session.isSettled
         try store.recordRollback(number) {
-            ($0.stage, $0.keptAfter) = (isReady ? .ready : .replaying, session.position)
+            $0.stage = isReady ? .ready : .replaying
+            $0.keptAfter = session.position
         }
     }
 
@@ -105,16 +106,17 @@ final class Rollback {
         try succession.noteSuccess()
         let session = RollbackSession(store, source, at: header, number: number)
         try session.verify()
-        (self.session, recorded, trend) = (
-            session, now, (now, store.revision, session.position, true)
-        )
+        self.session = session
+        recorded = now
+        trend = (now, store.revision, session.position, true)
     }
 
     private func handle(_ failure: StandbyFailure) throws(StandbyFailure) {
         guard failure != .interrupted else { throw failure }
         guard failure.isTransient else {
             return try store.recordRollback(number) {
-                ($0.stage, $0.reason) = (.none, "\(failure)")
+                $0.stage = .none
+                $0.reason = "\(failure)"
             }
         }
         // A member that responds is kept, and otherwise one endpoint speaks for all, so that the reason is steady.
@@ -126,7 +128,10 @@ final class Rollback {
         }
         let pauses = Self.retryMilliseconds
         nextAttempt = now.advanced(milliseconds: failure.isOutage ? pauses.outage : pauses.refusal)
-        try store.recordRollback(number) { ($0.stage, $0.reason) = (.waiting, reason) }
+        try store.recordRollback(number) {
+            $0.stage = .waiting
+            $0.reason = reason
+        }
     }
 }
 

@@ -71,7 +71,8 @@ extension RollbackSession {
     /// Returns a refusal unless the replay catches up in time.
     private func slowWriters(for task: StandbyTask) throws(StandbyFailure) -> String? {
         guard try !comesClose(within: Self.unpacedMilliseconds) else { return nil }
-        let (limit, allowed) = (min(task.request.limitMilliseconds, 1 << 30), max(1, rate / 2))
+        let limit = min(task.request.limitMilliseconds, 1 << 30)
+        let allowed = max(1, rate / 2)
         var backlog: UInt64 { UInt64(clamping: store.revision - position) }
         if backlog * 1000 / allowed < limit {
             try store.recordRollback(number) { $0.writesPerSecond = allowed }

@@ -41,12 +41,13 @@ final class RollbackSession: UrgentWork {
     private var compacted: Int64 = 0
 
     init(_ store: StandbyStore, _ source: SourceClient, at header: ResponseHeader, number: UInt64) {
-        (self.store, self.source, self.number, leases) = (
-            store, source, number, TargetLeases(source)
-        )
-        (position, clusterID, users) = (
-            header.revision, header.clusterID, (store.status.published.authMark, 0)
-        )
+        self.store = store
+        self.source = source
+        self.number = number
+        leases = TargetLeases(source)
+        position = header.revision
+        clusterID = header.clusterID
+        users = (store.status.published.authMark, 0)
         let wasUsed = store.record.rollback.clusterID == header.clusterID
         settled = store.host.now.advanced(milliseconds: wasUsed ? Self.uncertainMilliseconds : 0)
     }
@@ -92,7 +93,9 @@ final class RollbackSession: UrgentWork {
         try requireMembers()
         try requireVersion()
         try store.recordRollback(number) {
-            ($0.stage, $0.reason, $0.keptAfter) = (.comparing, "", min($0.keptAfter, position))
+            $0.stage = .comparing
+            $0.reason = ""
+            $0.keptAfter = min($0.keptAfter, position)
         }
         try compareUsers()
         try compareKeys()
@@ -100,7 +103,9 @@ final class RollbackSession: UrgentWork {
         try writing { () throws(StandbyFailure) in try source.grantWitness() }
         if let reason = try source.findSeparateCluster() { throw .diverged(reason) }
         try store.recordRollback(number) {
-            ($0.stage, $0.clusterID, $0.keptAfter) = (.replaying, clusterID, position)
+            $0.stage = .replaying
+            $0.clusterID = clusterID
+            $0.keptAfter = position
         }
     }
 
@@ -187,7 +192,8 @@ final class RollbackSession: UrgentWork {
     private func replay(until end: Tick) throws(StandbyFailure) {
         guard users.ours == store.status.published.authMark else { throw Self.otherUsers }
         let goal = if let goal { goal } else { try readGoal() }
-        (self.goal, isClose) = (goal, false)
+        self.goal = goal
+        isClose = false
         try writing { () throws(StandbyFailure) in
             while position < goal.revision {
                 guard now < end else { return }
@@ -199,7 +205,8 @@ final class RollbackSession: UrgentWork {
             _ = try confirmPosition()
             try leases.reconcile(with: goal.leases)
             if goal.compacted > compacted { try compact(at: goal.compacted) }
-            (self.goal, isClose) = (nil, now.since(goal.began) <= Self.closeMilliseconds)
+            self.goal = nil
+            isClose = now.since(goal.began) <= Self.closeMilliseconds
         }
     }
 

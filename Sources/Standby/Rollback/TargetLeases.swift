@@ -33,7 +33,8 @@ final class TargetLeases {
     func renewDue() throws(StandbyFailure) -> Bool {
         guard now >= nextRenewal else { return false }
         // Renewing a little early lets many leases share one pass.
-        let (start, soon) = (now, now.advanced(milliseconds: 250))
+        let start = now
+        let soon = now.advanced(milliseconds: 250)
         let due = known.compactMap { $1.due <= soon ? ($1.expiry, $0) : nil }.sorted(by: <)
         try renew(due.prefix(Self.renewalsPerPassMax).map(\.1))
         // The replay gets some time even if renewals are always due.
@@ -54,7 +55,8 @@ final class TargetLeases {
         throws(StandbyFailure)
     {
         for start in stride(from: 0, to: ids.count, by: SourceClient.callsPerPipeline) {
-            let (step, sent) = (ids[start...].prefix(SourceClient.callsPerPipeline), now)
+            let step = ids[start...].prefix(SourceClient.callsPerPipeline)
+            let sent = now
             for (id, lease) in zip(
                 step, try source.pipeline(method, step.map(request)) as [ReceivedLeaseResponse])
             {
@@ -78,7 +80,8 @@ final class TargetLeases {
         }
         try call(.leaseGrant, for: ids.filter { known[$0] == nil }.sorted()) { id in
             LeaseGrantRequest.with {
-                ($0.id, $0.ttl) = (id, ours[id] ?? Executor.unknownLeaseSeconds)
+                $0.id = id
+                $0.ttl = ours[id] ?? Executor.unknownLeaseSeconds
             }.encoded()
         }
     }
@@ -113,7 +116,10 @@ final class TargetLeases {
     }
 
     func keyCount(of id: Int64) throws(StandbyFailure) -> Int {
-        let request = LeaseTimeToLiveRequest.with { ($0.id, $0.keys) = (id, true) }
+        let request = LeaseTimeToLiveRequest.with {
+            $0.id = id
+            $0.keys = true
+        }
         return (try source.call(.leaseTimeToLive, request.encoded()) as ReceivedLeaseResponse).keys
             .count
     }

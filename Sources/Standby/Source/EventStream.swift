@@ -34,9 +34,9 @@ final class EventStream {
         after revision: Int64, of clusterID: UInt64, from client: SourceClient,
         for store: StandbyStore
     ) {
-        (self.store, self.clusterID, revisions) = (
-            store, clusterID, RevisionBuffer(after: revision)
-        )
+        self.store = store
+        self.clusterID = clusterID
+        revisions = RevisionBuffer(after: revision)
         queue = SpooledQueue(
             of: "the source's queued changes", beside: store.options.spoolPath,
             memoryBytesMax: 8 * store.commandBytes,

@@ -17,11 +17,16 @@ struct Heartbeat {
         let revision: Int64
 
         init(_ store: StandbyStore) {
-            (sent, barrier, revision) = (store.host.now, store.record.barrier, store.revision)
+            sent = store.host.now
+            barrier = store.record.barrier
+            revision = store.revision
         }
     }
 
-    static let request = RangeRequest.with { ($0.key, $0.countOnly) = ([0], true) }.encoded()
+    static let request = RangeRequest.with {
+        $0.key = [0]
+        $0.countOnly = true
+    }.encoded()
     static let intervalMilliseconds: UInt64 = 500
     /// Longer than an election of etcd.
     private static let silenceMilliseconds: UInt64 = 3000
@@ -44,7 +49,9 @@ struct Heartbeat {
         guard !isOpen,
             probe.sent.since(last.sent) >= Self.intervalMilliseconds || probe.barrier > last.barrier
         else { return false }
-        (last, isOpen, unconfirmedSince) = (probe, true, unconfirmedSince ?? probe.sent)
+        last = probe
+        isOpen = true
+        unconfirmedSince = unconfirmedSince ?? probe.sent
         return true
     }
 
@@ -52,15 +59,22 @@ struct Heartbeat {
         isOpen = false
         guard case .failure(let status) = outcome else {
             let header = (try outcome.decoded() as ReceivedHeaderResponse).header
-            return (response, unconfirmedSince, isRefused) = ((last, header), nil, false)
+            response = (last, header)
+            unconfirmedSince = nil
+            isRefused = false
+            return
         }
-        if status.code != .unavailable { (unconfirmedSince, isRefused) = (nil, true) }
+        if status.code != .unavailable {
+            unconfirmedSince = nil
+            isRefused = true
+        }
     }
 
     /// Whether to give the connection up; each time in a row doubles the wait, in case a slow link is the cause.
     func isOverdue(at endpoint: EndpointURL, _ store: StandbyStore) -> Bool {
         guard let since = unconfirmedSince else { return false }
-        let (waited, doublings) = (store.host.now.since(since), min(store.silenceCount, 3))
+        let waited = store.host.now.since(since)
+        let doublings = min(store.silenceCount, 3)
         guard store.record.relays || store.record.rollback.isVerified else {
             return waited >= Self.silenceMilliseconds << doublings
         }

@@ -35,7 +35,8 @@ struct RevisionBuffer {
 
     /// Removes whole revisions, up to the one that exceeds `bytes`.
     mutating func take(bytes: Int) -> [SourceChange] {
-        var (count, taken) = (0, 0)
+        var count = 0
+        var taken = 0
         while count < changes.count, taken < bytes || changes[count].record.revision.sub > 0 {
             taken += changes[count].byteCount
             count += 1

@@ -17,7 +17,8 @@ extension SourceClient {
 
     /// Downloads a snapshot into a temporary file, on a connection that a failure closes.
     func snapshot() throws(StandbyFailure) -> SourceSnapshot {
-        let (expected, client) = (try header(), SourceClient(beside: self))
+        let expected = try header()
+        let client = SourceClient(beside: self)
         // A load balancer may choose another member, which this also brings up to date.
         guard try client.header().clusterID == expected.clusterID else {
             throw .failed("the endpoint leads to several clusters")
@@ -31,10 +32,10 @@ extension SourceClient {
             try SourceSnapshot.Spool(beside: store.options.spoolPath)
         }
         let number = begin(.snapshot, SnapshotRequest.with { $0.wantsEtcd = true }.encoded())
-        var (deadline, timeout) = (
-            host.now.advanced(milliseconds: Self.scanMilliseconds), Self.scanMilliseconds
-        )
-        var (due, unpaced) = (host.now, UInt64(0))
+        var deadline = host.now.advanced(milliseconds: Self.scanMilliseconds)
+        var timeout = Self.scanMilliseconds
+        var due = host.now
+        var unpaced = UInt64(0)
         var watchdog: (client: SourceClient?, last: Tick) = (nil, host.now)
         while true {
             let outcome = try next(of: number, within: timeout)
@@ -59,7 +60,8 @@ extension SourceClient {
                 due = due.advanced(milliseconds: unpaced / Self.snapshotBytesPerMillisecondMax)
             }
             try store.pause(milliseconds: due.since(host.now))
-            (due, unpaced) = (max(due, host.now), unpaced % Self.snapshotBytesPerMillisecondMax)
+            due = max(due, host.now)
+            unpaced = unpaced % Self.snapshotBytesPerMillisecondMax
         }
         store.abandonedDownloads = 0
         return try spooling { () throws(CommandError) in try spool.finish() }
@@ -68,7 +70,9 @@ extension SourceClient {
     /// Fails if the member blocks reads, as it does while a defragmentation waits for the end of a snapshot.
     private func requireReads() throws(StandbyFailure) {
         let probe = RangeRequest.with {
-            ($0.key, $0.countOnly, $0.serializable) = ([0], true, true)
+            $0.key = [0]
+            $0.countOnly = true
+            $0.serializable = true
         }
         do throws(StandbyFailure) {
             let timeout = Self.watchdogMilliseconds.timeout << min(store.abandonedDownloads, 3)

@@ -31,16 +31,19 @@ final class SourceClient {
     private var outcomes: [UInt64: ArraySlice<RequestOutcome>] = [:]
 
     init(_ endpoint: EndpointURL, for store: StandbyStore) throws(StandbyFailure) {
-        (self.endpoint, self.store, heartbeat) = (endpoint, store, Heartbeat(store))
+        self.endpoint = endpoint
+        self.store = store
+        heartbeat = Heartbeat(store)
         connection = store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
         try logIn()
     }
 
     /// Another connection with the same login, and without heartbeats.
     init(beside other: SourceClient) {
-        (endpoint, store, token, heartbeat) = (
-            other.endpoint, other.store, other.token, Heartbeat(other.store)
-        )
+        endpoint = other.endpoint
+        store = other.store
+        token = other.token
+        heartbeat = Heartbeat(other.store)
         connection = store.host.connect(to: endpoint, windowBytes: Self.windowBytes.calls)
         parent = other.parent ?? other
     }
@@ -200,7 +203,10 @@ final class SourceClient {
             guard release >= (3, 5, 0) else { return nil }
             if release < (3, 6, 0) {
                 // This only reads, and succeeds only if the cluster's version, that of its oldest member, is 3.5.
-                let request = DowngradeRequest.with { ($0.action, $0.version) = (.validate, "3.4") }
+                let request = DowngradeRequest.with {
+                    $0.action = .validate
+                    $0.version = "3.4"
+                }
                 _ = try call(.downgrade, request.encoded()) as ReceivedHeaderResponse
             }
             return try call(.authStatus)
@@ -228,7 +234,9 @@ final class SourceClient {
     /// Watches all keys on a second connection.
     func watch(after revision: Int64) -> any SourceConnection {
         let request = WatchCreateRequest.with {
-            ($0.key, $0.rangeEnd, $0.startRevision) = ([0], [0], revision + 1)
+            $0.key = [0]
+            $0.rangeEnd = [0]
+            $0.startRevision = revision + 1
         }
         let stream = store.host.connect(to: endpoint, windowBytes: Self.windowBytes.watch)
         stream.send(0, .watch, WatchRequest.create(request).encoded(), token: token)

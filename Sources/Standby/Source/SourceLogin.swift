@@ -9,7 +9,10 @@ extension StandbySettings {
     /// The encoded request; nil without `--martlet-standby-user`.
     var loginRequest: [UInt8]? {
         guard !user.isEmpty else { return nil }
-        return AuthenticateRequest.with { ($0.name, $0.password) = (user, password) }.encoded()
+        return AuthenticateRequest.with {
+            $0.name = user
+            $0.password = password
+        }.encoded()
     }
 }
 

@@ -38,7 +38,8 @@ final class LogLeaves {
             try visit(number, depth: depth)
         }
         var cell = PageParser(page, cellAt: 8 + 2 * cells.removeFirst())
-        let (byteCount, rowID) = (cell.varint(), cell.varint())
+        let byteCount = cell.varint()
+        let rowID = cell.varint()
         guard cell.isValid, rowID > lastRevision else { throw Self.malformed }
         lastRevision = rowID
         let revision = PackedRevision(rawValue: rowID)
@@ -65,7 +66,8 @@ final class LogLeaves {
     private static func row(at revision: PackedRevision, _ start: PageParser, byteCount: Int)
         -> Row?
     {
-        var (types, body) = (start, start)
+        var types = start
+        var body = start
         _ = body.bytes(Int(types.varint()))
         // The column `rev` is the row ID, and is stored as NULL.
         guard types.varint() == 0 else { return nil }
@@ -88,7 +90,8 @@ private struct PageParser {
     private(set) var isValid = true
 
     init(_ page: UnsafeMutableRawBufferPointer, at offset: Int) {
-        (self.page, self.offset) = (UnsafeRawBufferPointer(page), offset)
+        self.page = UnsafeRawBufferPointer(page)
+        self.offset = offset
     }
 
     /// Starts at the cell whose offset is stored at `pointer`.

@@ -37,7 +37,8 @@ struct PageMap {
 
     /// - Parameter replacedRoots: the root pages of the replaced tables, whose non-root pages become slots.
     init(pageCount: UInt32, replacedRoots: [UInt32]) {
-        (self.pageCount, self.replacedRoots) = (pageCount, replacedRoots)
+        self.pageCount = pageCount
+        self.replacedRoots = replacedRoots
     }
 
     static func isPointerMap(_ page: UInt32) -> Bool { page >= 2 && (page - 2) % groupPages == 0 }
@@ -80,7 +81,8 @@ struct PageMap {
             if uses[Int(classifiedCount)] == .replaced { slots.append(classifiedCount) }
         }
         guard classifiedCount == pageCount else { return false }
-        (parents, uses) = ([], [])
+        parents = []
+        uses = []
         return true
     }
 

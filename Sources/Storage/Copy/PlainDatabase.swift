@@ -35,7 +35,9 @@ final class PlainDatabase {
 
     /// - Parameter connection: has an open transaction on the state that `source` copies.
     init(connection: Connection, pageCount: UInt32, source: @escaping Source) throws(StorageError) {
-        (self.connection, self.source, storedCount) = (connection, source, pageCount)
+        self.connection = connection
+        self.source = source
+        storedCount = pageCount
         func root(_ table: String) throws(StorageError) -> UInt32 {
             let sql = "SELECT rootpage FROM sqlite_master WHERE name = '\(table)'"
             return UInt32(clamping: try connection.integer(sql) ?? 0)

@@ -47,9 +47,8 @@ final class PlainLogTree {
     /// - Parameter root: the page number of the table's root, which the new tree keeps.
     init(connection: Connection, root: UInt32) {
         self.root = root
-        let (numbers, range) = (
-            "rev, prev, crev, ver, lease", "FROM log WHERE rev >= ? ORDER BY rev"
-        )
+        let numbers = "rev, prev, crev, ver, lease"
+        let range = "FROM log WHERE rev >= ? ORDER BY rev"
         sizes = connection.statement(
             "SELECT \(numbers), length(key), \(ValueReference.sizeColumn("val")) \(range)")
         rows = connection.statement("SELECT \(numbers), key, val \(range)")
@@ -157,7 +156,8 @@ final class PlainLogTree {
         while nextRevision <= node.lastRevision {
             guard try rows.step() else { throw KeyReader.missingRowError }
             let isTombstone = rows.isNull(6)
-            let (key, value) = (rows.bytes(5), try decoder.value(rows, 6))
+            let key = rows.bytes(5)
+            let value = try decoder.value(rows, 6)
             let record = LogRecord(
                 rows, keyCount: key.count, valueCount: isTombstone ? nil : value.count)
             let bytes = record.bytes(key: key, value: value)

@@ -16,6 +16,7 @@ public struct FileIdentity: Equatable, Sendable {
     private init?(reading read: (inout stat) -> Int32) {
         var status = stat()
         guard read(&status) == 0 else { return nil }
-        (device, inode) = (UInt64(status.st_dev), UInt64(status.st_ino))
+        device = UInt64(status.st_dev)
+        inode = UInt64(status.st_ino)
     }
 }

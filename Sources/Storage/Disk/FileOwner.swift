@@ -13,7 +13,8 @@ public struct FileOwner: Equatable, Sendable {
         var status = stat()
         guard geteuid() == 0, paths.contains(where: { stat($0, &status) == 0 }), status.st_uid != 0
         else { return nil }
-        (user, group) = (status.st_uid, status.st_gid)
+        user = status.st_uid
+        group = status.st_gid
     }
 
     /// Changes the owner of a directory or link that this process has just created.

@@ -156,7 +156,8 @@ public final class PosixDisk: Disk {
     /// with about equal free space count as sharing it. Total sizes are no guide, because ZFS reports a different one
     /// for each dataset. Two separate disks with the same free space are a false positive.
     public func sharesSpace(_ path: String, with other: String) -> Bool {
-        var (one, two) = (stat(), stat())
+        var one = stat()
+        var two = stat()
         guard stat(path, &one) == 0, stat(other, &two) == 0, one.st_dev != two.st_dev else {
             return true
         }

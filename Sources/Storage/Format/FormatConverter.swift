@@ -81,7 +81,8 @@ public final class FormatConverter {
         let scan = isEncoding ? ascending : descending
         let loads = connection.pageLoads
         var rows: [(revision: Int64, previous: Int64)] = []
-        var (count, bytes) = (0, 0)
+        var count = 0
+        var bytes = 0
         var next: Int64?
         scan.bind(1, cursor.rawValue)
         while try scan.step() {
@@ -160,7 +161,8 @@ public final class FormatConverter {
     ) throws(StorageError) -> Int {
         guard let end = cleanup.end else { return 0 }
         let loads = connection.pageLoads
-        var (count, bytes) = (0, 0)
+        var count = 0
+        var bytes = 0
         repeat {
             guard encoder.isEnabled, let (base, key) = try encoder.bases.takeStale(through: end)
             else {
@@ -182,7 +184,8 @@ public final class FormatConverter {
     private func replace(_ base: Int64, of key: [UInt8]) throws(StorageError) -> Int {
         key.withUnsafeBytes { selectNewest.bind(1, copying: $0) }
         let hasRow = try selectNewest.step()
-        let (newest, previous) = (selectNewest.integer(0), selectNewest.integer(1))
+        let newest = selectNewest.integer(0)
+        let previous = selectNewest.integer(1)
         selectNewest.reset()
         guard hasRow, try encoder.bases.reference(of: newest)?.base == base else { return 0 }
         let plain = try value(of: newest)

@@ -19,7 +19,10 @@ package struct ClockJump: Equatable, Sendable {
     private static let uncertainSecondsMax: Int64 = 8 * 86_400
 
     package init(revision: Int64, from: Int64, to: Int64, isRetracted: Bool = false) {
-        (self.revision, self.from, self.to, self.isRetracted) = (revision, from, to, isRetracted)
+        self.revision = revision
+        self.from = from
+        self.to = to
+        self.isRetracted = isRetracted
     }
 
     /// The jump implied by a recorded time that is ahead of the reader's clock; nil if it is not ahead.

@@ -34,7 +34,8 @@ package struct HistoryTruncation {
     package func run(to revision: Int64, leases: [LeaseRow]) throws(StorageError) {
         let end = PackedRevision.last(of: revision).rawValue
         while try newest.step(), newest.integer(0) > end {
-            let (change, previous) = (newest.integer(0), newest.integer(1))
+            let change = newest.integer(0)
+            let previous = newest.integer(1)
             removeKey.bind(1, copying: newest.bytes(2))
             newest.reset()
             try removeKey.run()
@@ -76,7 +77,8 @@ package struct HistoryTruncation {
         var missing: [Int64] = []
         while try orphans.step() { missing.append(orphans.integer(0)) }
         let earlier = Dictionary(leases.map { ($0.id, $0) }) { first, _ in first }
-        let (table, seconds) = (LeaseTable(connection: connection), Self.unknownLeaseSeconds)
+        let table = LeaseTable(connection: connection)
+        let seconds = Self.unknownLeaseSeconds
         for id in missing {
             try table.set(earlier[id] ?? LeaseRow(id: id, timeToLive: seconds, remaining: seconds))
         }

@@ -17,7 +17,9 @@ package struct EntrySummary: Equatable, Sendable {
         guard let start = payload.baseAddress else { return nil }
         var reader = ByteReader(start, count: payload.count)
         guard let entry = EntryHeader(&reader) else { return nil }
-        (databaseHash, header, isContinued) = (entry.databaseHash, entry.header, entry.isContinued)
+        databaseHash = entry.databaseHash
+        header = entry.header
+        isContinued = entry.isContinued
     }
 }
 

@@ -20,7 +20,8 @@ package struct ClockReading: Equatable, Sendable {
 
     /// - Parameter peerOffsets: each peer's wall clock minus this member's monotonic clock.
     package init(wall: Int64, monotonic: Int64, peerOffsets: some Collection<Int64> = []) {
-        (self.wall, self.monotonic) = (wall, monotonic)
+        self.wall = wall
+        self.monotonic = monotonic
         let leads = peerOffsets.map { $0 - (wall - monotonic) }.filter {
             abs($0) > Self.toleranceMilliseconds
         }
@@ -107,7 +108,8 @@ package struct RevisionClock {
             }
         }
         if probation == nil, found != nil || offset.map(reading.agrees) == false {
-            (probation, overridesLaterTimes) = ((reading.offset, reading.monotonic, found), false)
+            probation = (reading.offset, reading.monotonic, found)
+            overridesLaterTimes = false
         }
         if let (_, since, jump) = probation {
             // Report the jump with every batch, because an earlier batch may not have been committed.
@@ -116,9 +118,10 @@ package struct RevisionClock {
                 probation?.jump = jump
             }
             guard reading.monotonic - since >= Self.probationMilliseconds else { return evaluation }
-            (probation, offset, hasLabeled, overridesLaterTimes) = (
-                nil, reading.offset, false, true
-            )
+            probation = nil
+            offset = reading.offset
+            hasLabeled = false
+            overridesLaterTimes = true
         }
         offset = offset ?? reading.offset
         guard !reading.isDisputed, newest ?? 0 <= reading.second || overridesLaterTimes else {
@@ -141,7 +144,10 @@ package struct RevisionClock {
         -> Evaluation
     {
         guard offset.map(reading.agrees) == true else { return Evaluation() }
-        defer { (offset, hasLabeled) = (nil, false) }
+        defer {
+            offset = nil
+            hasLabeled = false
+        }
         guard hasLabeled else { return Evaluation() }
         let majority = max(0, (reading.wall + reading.peerLead) / 1000)
         return Evaluation(jumps: [ClockJump(revision: revision, from: reading.second, to: majority)]

@@ -13,7 +13,9 @@ package struct TimeSpan: Equatable, Sendable {
     package var second: Int64
 
     package init(first: Int64, last: Int64, second: Int64) {
-        (self.first, self.last, self.second) = (first, last, second)
+        self.first = first
+        self.last = last
+        self.second = second
     }
 }
 
@@ -25,7 +27,8 @@ package struct TimeLookup: Equatable, Sendable {
     package var labeled: Int64?
 
     package init(revisions: ClosedRange<Int64>, labeled: Int64? = nil) {
-        (self.revisions, self.labeled) = (revisions, labeled)
+        self.revisions = revisions
+        self.labeled = labeled
     }
 }
 
@@ -89,9 +92,8 @@ package struct RevisionTimes {
     /// - Parameter now: the reader's clock; a recorded time ahead of it counts as another jump.
     package func lookUp(_ second: Int64, now: Int64? = nil) throws(StorageError) -> TimeLookup {
         let ahead = ClockJump(label: try span(atOrBefore: .max)?.second ?? 0, aheadOf: now)
-        let (labels, labeled) = (
-            try jumps().including(ahead).labels(at: second), try revisions(atLabel: second)
-        )
+        let labels = try jumps().including(ahead).labels(at: second)
+        let labeled = try revisions(atLabel: second)
         guard labels.lowerBound < labels.upperBound else { return TimeLookup(revisions: labeled) }
         let earliest = try revisions(atLabel: labels.lowerBound).lowerBound
         let widened = earliest...max(earliest, try revisions(atLabel: labels.upperBound).upperBound)

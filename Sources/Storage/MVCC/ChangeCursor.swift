@@ -14,7 +14,8 @@ public final class ChangeCursor {
 
     /// Begins at the first change at or after `revision`.
     public init(reader: KeyReader, from revision: PackedRevision) throws(StorageError) {
-        (statement, self.reader) = (try reader.changes(from: revision), reader)
+        statement = try reader.changes(from: revision)
+        self.reader = reader
     }
 
     deinit {

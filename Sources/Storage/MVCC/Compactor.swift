@@ -235,7 +235,8 @@ public final class Compactor {
 
     /// Lists the rows that the change in `row` makes obsolete.
     private func listObsoleteRows(_ row: Statement, in window: inout Window, compacted: Int64) {
-        let (revision, previous) = (row.integer(0), row.integer(1))
+        let revision = row.integer(0)
+        let previous = row.integer(1)
         var isOldTombstone =
             row.integer(2) == Schema.versionBias
             && PackedRevision(rawValue: revision).main < compacted
@@ -267,7 +268,8 @@ public final class Compactor {
     ) throws(StorageError) {
         let hasBases = try format.current() >= .encodedValues
         let freeEnd = try space.freePages() + Self.pagesFreedPerStepMax
-        var (count, keyBytes) = (0, 0)
+        var count = 0
+        var keyBytes = 0
         while let removal = removals.popLast() {
             try willRemove?(removal.revision, removal.successor)
             if removal.successor == 0 {

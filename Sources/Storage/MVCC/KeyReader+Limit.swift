@@ -18,7 +18,8 @@ extension KeyReader {
         )
         let countBefore = connection.statement(
             "SELECT count(*) FROM cur WHERE key >= ? AND key < ? AND ver > \(Schema.versionBias)")
-        var (next, count) = (Array(start), 0)
+        var next = Array(start)
+        var count = 0
         while count <= limit {
             next.withUnsafeBytes { skip.bind(1, copying: $0) }
             let stepEnd = try skip.step() ? Array(skip.bytes(0)) : nil

@@ -242,7 +242,9 @@ public final class KeyReader {
             statement = countBounded
             statement.bind(2, bytes)
         }
-        var (count, rows, keyBytes) = (0, 0, 0)
+        var count = 0
+        var rows = 0
+        var keyBytes = 0
         defer {
             finish(statement)
             work += rows * Self.countedRowWork + keyBytes / Self.bytesPerWorkUnit
@@ -278,9 +280,15 @@ public final class KeyReader {
         let endSlot: Int
         let condition: String
         switch end {
-        case .single: (endSlot, condition) = (0, "cur.key = ?1")
-        case .unbounded: (endSlot, condition) = (1, "cur.key >= ?1")
-        case .before: (endSlot, condition) = (2, "cur.key >= ?1 AND cur.key < ?2")
+        case .single:
+            endSlot = 0
+            condition = "cur.key = ?1"
+        case .unbounded:
+            endSlot = 1
+            condition = "cur.key >= ?1"
+        case .before:
+            endSlot = 2
+            condition = "cur.key >= ?1 AND cur.key < ?2"
         }
         let slot = shape.rawValue * 3 + endSlot
         let statement: Statement

@@ -90,7 +90,8 @@ public final class RangeCursor {
             suspendedAt = origin.key
             return origin.key
         }
-        (rowCount, searchPosition) = (rowCount - 1, nil)
+        rowCount = rowCount - 1
+        searchPosition = nil
         if completed > 0 { suspendedAt = try reader.key(from: origin.key, offset: completed - 1) }
         return suspendedAt ?? origin.key
     }

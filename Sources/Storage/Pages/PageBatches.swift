@@ -25,7 +25,9 @@ struct PageBatches {
     private var unmergedCount = 0
 
     init(from state: StoreState) {
-        (tip, committed, pageCountMax) = (state, state, state.pageCount)
+        tip = state
+        committed = state
+        pageCountMax = state.pageCount
     }
 
     /// The state of the newest unpublished batch, or else the committed state.
@@ -60,8 +62,12 @@ struct PageBatches {
     /// Advances the committed index past entries that change no pages; all batches up to `index` must be published.
     mutating func advance(_ index: UInt64, term: UInt64) {
         precondition(index >= committed.index, "\(index) is before committed \(committed.index)")
-        (committed.index, committed.term) = (index, term)
-        if index > tip.index { (tip.index, tip.term) = (index, term) }
+        committed.index = index
+        committed.term = term
+        if index > tip.index {
+            tip.index = index
+            tip.term = term
+        }
     }
 
     /// Removes the newest batch and returns its pages; nil unless that batch is unpublished and after `index`.

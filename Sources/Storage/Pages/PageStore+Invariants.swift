@@ -18,7 +18,8 @@ extension PageStore {
 
     /// Describes a violation of the order checkpoint <= committed <= tip, or returns nil.
     func orderViolation(_ shared: borrowing SharedPages) -> String? {
-        let (committed, tip) = (batches.committed.index, batches.tip.index)
+        let committed = batches.committed.index
+        let tip = batches.tip.index
         guard shared.file.base.index <= committed else {
             return "the file stands at \(shared.file.base.index), committed \(committed)"
         }
@@ -37,10 +38,14 @@ extension PageStore {
         func pageViolation(_ shared: borrowing SharedPages) -> String? {
             // Skip the check while the writer has pending pages: without a log index, their order cannot be checked.
             guard !pending.hasChanges, batches.pageCountMax > 0 else { return nil }
-            var (versions, images, dirty, residual) = (0, 0, 0, 0)
+            var versions = 0
+            var images = 0
+            var dirty = 0
+            var residual = 0
             for page in 1...batches.pageCountMax {
                 let slot = table[page]
-                var (newer, inFile) = (UInt64.max, 0)
+                var newer = UInt64.max
+                var inFile = 0
                 var next = slot.pointee.newest
                 while let frame = next {
                     guard frame.index < newer else {

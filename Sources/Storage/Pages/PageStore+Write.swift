@@ -57,7 +57,8 @@ extension PageStore {
 
         /// Creates the limits; the log must accept entries of twice `partBytes`.
         public init(partBytes: Int, bytesMax: Int) {
-            (self.partBytes, self.bytesMax) = (partBytes, bytesMax)
+            self.partBytes = partBytes
+            self.bytesMax = bytesMax
         }
     }
 
@@ -81,7 +82,8 @@ extension PageStore {
         while true {
             let (pages, used) = try encodePart(of: &rest, split, &state.databaseHash)
             if rest.isEmpty {
-                (state.header, state.pageCount) = (header, pending.pageCount)
+                state.header = header
+                state.pageCount = pending.pageCount
                 try removeHashes(after: state.pageCount, &state.databaseHash)
             } else {
                 state.pageCount = max(state.pageCount, pages.last ?? 0)
@@ -219,7 +221,8 @@ extension PageStore {
     public func seal(index: UInt64, term: UInt64) {
         let parts = pending.earlierParts + [pending.sealed(index: index, term: term)]
         for (number, var part) in zip(index - UInt64(parts.count - 1)...index, parts) {
-            (part.state.index, part.state.term) = (number, term)
+            part.state.index = number
+            part.state.term = term
             for page in part.pages {
                 table[page].pointee.newest?.header.pointee.index.store(number, ordering: .releasing)
             }

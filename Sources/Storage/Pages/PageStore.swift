@@ -52,7 +52,8 @@ public final class PageStore: @unchecked Sendable {
         files: PageFiles, options: PageStoreOptions, state: StoreState,
         recovery: CheckpointIntent?
     ) {
-        (self.files, self.options) = (files, options)
+        self.files = files
+        self.options = options
         self.recovery = recovery
         shared = SharedPages(state: state, options: options)
         batches = PageBatches(from: state)

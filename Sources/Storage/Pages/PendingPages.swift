@@ -50,13 +50,15 @@ struct PendingPages {
 
     /// Stores the encoded batch until `PageStore.seal` assigns its index.
     mutating func setEncoded(_ batch: PageBatch, after parts: [PageBatch] = []) {
-        (encoded, earlierParts) = (batch, parts)
+        encoded = batch
+        earlierParts = parts
     }
 
     /// Returns the encoded batch with the given index and term.
     func sealed(index: UInt64, term: UInt64) -> PageBatch {
         guard var batch = encoded else { preconditionFailure("nothing was encoded") }
-        (batch.state.index, batch.state.term) = (index, term)
+        batch.state.index = index
+        batch.state.term = term
         return batch
     }
 
@@ -65,6 +67,9 @@ struct PendingPages {
     /// Resets to no pending changes, on a tip of `pageCount` pages.
     mutating func clear(pageCount: UInt32) {
         pages.removeAll(keepingCapacity: true)
-        (self.pageCount, hasChanges, encoded, earlierParts) = (pageCount, false, nil, [])
+        self.pageCount = pageCount
+        hasChanges = false
+        encoded = nil
+        earlierParts = []
     }
 }

@@ -45,7 +45,8 @@ struct ReaderSlots: ~Copyable {
         for position in 0..<PageLimits.readersMax {
             (slots + position).initialize(to: ReaderSlot())
         }
-        (writer, checkpoint) = (slots, slots + 1)
+        writer = slots
+        checkpoint = slots + 1
         writer.pointee.isAllocated = true
         checkpoint.pointee.isAllocated = true
     }

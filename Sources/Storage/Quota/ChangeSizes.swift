@@ -14,9 +14,11 @@ package struct ChangeSizes {
         package let valueBytes: Int
 
         fileprivate init(_ row: Statement) {
-            (revision, previous) = (row.integer(0), row.integer(1))
+            revision = row.integer(0)
+            previous = row.integer(1)
             isLive = row.integer(2) > Schema.versionBias
-            (key, valueBytes) = (row.bytes(3), row.valueByteCount(4))
+            key = row.bytes(3)
+            valueBytes = row.valueByteCount(4)
         }
     }
 

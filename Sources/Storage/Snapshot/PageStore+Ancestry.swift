@@ -62,7 +62,8 @@ private final class SnapshotPages: ReadOnlyPages {
         readLocal: @escaping (UInt32, UnsafeMutableRawPointer) throws(StorageError) -> Void
     ) {
         byteCount = Int(state.pageCount) * PageLimits.pageBytes
-        (self.staged, self.readLocal) = (staged, readLocal)
+        self.staged = staged
+        self.readLocal = readLocal
     }
 
     deinit { buffer.deallocate() }

@@ -185,7 +185,9 @@ private struct SnapshotInstall {
     /// A renamed prefix is not read, because it replaces nothing. Its pages are verified on first use, like any others.
     mutating func takeOrVerifyPrefix() throws(StorageError) -> Bool {
         let folder = SnapshotStaging.folder(directory)
-        let (disk, path, old) = (disk, "\(directory)/db", database)
+        let disk = disk
+        let path = "\(directory)/db"
+        let old = database
         let mayRename = !hasTakenPrefix && manifest.extent.prefixPages > 0 && found == .empty
         let renamed = try onDisk { () throws(DiskError) -> (any DiskFile)? in
             guard mayRename, try old.size() == 0,
@@ -197,7 +199,8 @@ private struct SnapshotInstall {
         guard let renamed else {
             return try staged?.verifyPrefix(pageCount: manifest.state.pageCount) ?? false
         }
-        (database, hasTakenPrefix) = (renamed, true)
+        database = renamed
+        hasTakenPrefix = true
         return true
     }
 

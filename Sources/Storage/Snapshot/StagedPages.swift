@@ -175,8 +175,11 @@ final class StagedPages {
     }
 
     func clear() throws(StorageError) {
-        (extent, syncedExtent) = (Extent(), Extent())
-        (recordNumbers, hashes, lastChanges) = ([], [], [])
+        extent = Extent()
+        syncedExtent = Extent()
+        recordNumbers = []
+        hashes = []
+        lastChanges = []
         try trim()
     }
 

@@ -77,7 +77,8 @@ struct Freelist {
     /// last page's contents there.
     private func pagesTakenByVacuum(count: Int) -> [UInt32] {
         var pages: [UInt32] = []
-        var (low, high) = (UInt32(2), pageCount)
+        var low = UInt32(2)
+        var high = pageCount
         while pages.count < min(count, Int(freeCount)), low <= high {
             defer { high -= 1 }
             if isFree[Int(high)] {

@@ -56,7 +56,8 @@ extension Connection {
     /// Evicts every page from SQLite's cache; throws `busy` if some are still in use.
     fileprivate func emptyCache() throws(StorageError) {
         sqlite3_db_release_memory(handle)
-        var (bytes, highest): (Int32, Int32) = (0, 0)
+        var bytes: Int32 = 0
+        var highest: Int32 = 0
         let code = sqlite3_db_status(handle, SQLITE_DBSTATUS_CACHE_USED, &bytes, &highest, 0)
         // Even with an empty cache, SQLite reports the memory of one scratch buffer and of the pager itself.
         guard code == SQLITE_OK, bytes < 2 * PageLimits.pageBytes else {

@@ -56,7 +56,8 @@ final class ValueDecoder {
         defer { selectBase.reset() }
         selectBase.bind(1, revision)
         guard try selectBase.step() else { throw failure(revision, "has lost its base") }
-        let (size, data) = (Int(selectBase.integer(0)), selectBase.bytes(1))
+        let size = Int(selectBase.integer(0))
+        let data = selectBase.bytes(1)
         guard let start = data.baseAddress, size >= data.count, size <= ValueCodec.bytesMax else {
             throw failure(revision, "has a malformed base")
         }

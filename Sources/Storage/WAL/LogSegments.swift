@@ -44,7 +44,9 @@ struct LogSegments {
     private(set) var hasReleasedSpare = false
 
     init(_ found: RecoveredState) {
-        (retired, inUse, spares) = (found.retired, found.segments, found.spares)
+        retired = found.retired
+        inUse = found.segments
+        spares = found.spares
     }
 
     var active: LogSegment? { inUse.last }
@@ -64,7 +66,8 @@ struct LogSegments {
 
     mutating func addSpare(_ spare: LogSegment) {
         spares.append(spare)
-        (hasReleasedSpare, preallocationFoundDiskFull) = (false, false)
+        hasReleasedSpare = false
+        preallocationFoundDiskFull = false
     }
 
     /// Drops the newest spare and returns its sequence number, for the caller to delete the file.
@@ -73,7 +76,8 @@ struct LogSegments {
     /// unless the last write found the disk full and there are more than `count` spares.
     mutating func releaseLastSpare(keeping count: Int) -> UInt64? {
         guard writeFoundDiskFull, spares.count > count else { return nil }
-        (hasReleasedSpare, preallocationFoundDiskFull) = (true, true)
+        hasReleasedSpare = true
+        preallocationFoundDiskFull = true
         return spares.removeLast().sequence
     }
 

@@ -178,7 +178,8 @@ extension LogStore {
             baseTerm: table.lastTerm, previousEnd: UInt64(previousEnd),
             fileBytes: UInt64(segment.size))
         segment.baseIndex = table.last
-        let (hardState, intent) = (savedHardState, savedIntent)
+        let hardState = savedHardState
+        let intent = savedIntent
         monitor.unlock()
         segment.end = LogLimits.sectorBytes
         let file = segment.file

@@ -96,7 +96,8 @@ struct SegmentScan {
             var position = 0
             while position < body.count {
                 guard let record = LogRecordHeader(body, at: position) else {
-                    let (type, version) = (body[position + 8], body[position + 10])
+                    let type = body[position + 8]
+                    let version = body[position + 10]
                     throw .incompatible(
                         file: path, found: "a record of type \(type), version \(version)")
                 }

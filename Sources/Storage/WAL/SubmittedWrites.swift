@@ -22,13 +22,15 @@ struct SubmittedWrites {
     private(set) var truncationFloor = UInt64.max
 
     init(lastIndex: UInt64, lastTerm: UInt64) {
-        (self.lastIndex, self.lastTerm) = (lastIndex, lastTerm)
+        self.lastIndex = lastIndex
+        self.lastTerm = lastTerm
     }
 
     mutating func append(_ entry: LogEntry) {
         precondition(entry.index == lastIndex + 1, "entry \(entry.index) after \(lastIndex)")
         precondition(entry.term >= lastTerm, "term \(entry.term) after \(lastTerm)")
-        (lastIndex, lastTerm) = (entry.index, entry.term)
+        lastIndex = entry.index
+        lastTerm = entry.term
         let header = LogRecordHeader(
             type: .entry, kind: entry.kind, index: entry.index, term: entry.term,
             length: entry.payload.count)
@@ -47,7 +49,8 @@ struct SubmittedWrites {
         let header = LogRecordHeader(
             type: isReset ? .reset : .truncation, index: index, term: term, length: 0)
         pending.append(header, payload: UnsafeRawBufferPointer(start: nil, count: 0))
-        (lastIndex, lastTerm) = (index, term)
+        lastIndex = index
+        lastTerm = term
         truncationFloor = isReset ? 0 : min(truncationFloor, index)
         truncations += 1
     }

@@ -33,8 +33,10 @@ package struct CertificateRequest {
     }
 
     package init(commonName: String, purpose: Purpose, notBefore: Int64, notAfter: Int64) {
-        (self.commonName, self.purpose) = (commonName, purpose)
-        (self.notBefore, self.notAfter) = (notBefore, notAfter)
+        self.commonName = commonName
+        self.purpose = purpose
+        self.notBefore = notBefore
+        self.notAfter = notAfter
     }
 
     /// Issues a certificate for `key`, signed by `ca`, or self-signed if `ca` is nil.

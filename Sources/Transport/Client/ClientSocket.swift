@@ -168,7 +168,8 @@ final class ClientSocket {
                 fault: code == EAI_AGAIN ? .lookupTimedOut : .unknownName)
         }
         defer { freeaddrinfo(list) }
-        var (reason, fault) = ("no address", ConnectionFault.unknownName)
+        var reason = "no address"
+        var fault = ConnectionFault.unknownName
         var next = list
         while let entry = next?.pointee {
             next = entry.ai_next

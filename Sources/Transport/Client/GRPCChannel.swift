@@ -36,7 +36,8 @@ package final class GRPCChannel: ChannelInboundHandler, @unchecked Sendable {
         package var hasSeveralResponses = false
 
         package init(_ path: String, _ message: [UInt8]) {
-            (self.path, self.message) = (path, message)
+            self.path = path
+            self.message = message
         }
     }
 
@@ -57,7 +58,8 @@ package final class GRPCChannel: ChannelInboundHandler, @unchecked Sendable {
     private var isFlushDue = false
 
     package init(to target: ClientTarget, on loop: any EventLoop) {
-        (self.target, self.loop) = (target, loop)
+        self.target = target
+        self.loop = loop
     }
 
     /// Starts to connect; the certificates are read for each connection, so that renewed ones are used.

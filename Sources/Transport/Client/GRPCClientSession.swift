@@ -53,7 +53,8 @@ final class GRPCClientSession {
 
     /// - Parameter windowBytes: how much the server may send ahead of the client's reads.
     init(to target: ClientTarget, windowBytes: Int32, messageBytesMax: Int) throws(ClientError) {
-        (origin, self.messageBytesMax) = (Self.origin(of: target), messageBytesMax)
+        origin = Self.origin(of: target)
+        self.messageBytesMax = messageBytesMax
         var callbacks: OpaquePointer?
         guard nghttp2_session_callbacks_new(&callbacks) == 0 else {
             throw .protocolError(reason: "out of memory")
@@ -102,7 +103,9 @@ final class GRPCClientSession {
         if requiresLeader { lines.append(("hasleader", "true")) }
         let stream = submit(lines)
         guard stream > 0 else { throw .protocolError(reason: HTTP2Session.text(of: Int(stream))) }
-        (calls[stream], call.stream, call.keepsSending) = (call, stream, keepsSending)
+        calls[stream] = call
+        call.stream = stream
+        call.keepsSending = keepsSending
         return call
     }
 

@@ -19,8 +19,12 @@ public enum HTTPClient {
             _ method: String, _ path: String, headers: [(String, String)], body: [UInt8],
             timeoutsMax: Int, bytesMax: Int?
         ) {
-            (self.method, self.path, self.headers, self.body) = (method, path, headers, body)
-            (self.timeoutsMax, self.bytesMax) = (timeoutsMax, bytesMax)
+            self.method = method
+            self.path = path
+            self.headers = headers
+            self.body = body
+            self.timeoutsMax = timeoutsMax
+            self.bytesMax = bytesMax
         }
     }
 

@@ -23,7 +23,9 @@ final class HTTPConnection {
         to target: ClientTarget, through proxy: ClientTarget?, context: TLSContext? = nil,
         isPersistent: Bool = false
     ) throws(ClientError) {
-        (self.target, self.proxy, self.isPersistent) = (target, proxy, isPersistent)
+        self.target = target
+        self.proxy = proxy
+        self.isPersistent = isPersistent
         socket = try ClientSocket(
             to: target, speaking: Self.protocolName, through: proxy, context: context)
     }

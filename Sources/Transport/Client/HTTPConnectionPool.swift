@@ -32,7 +32,8 @@ package final class HTTPConnectionPool: Sendable {
     private let idle = Mutex<[Entry]>([])
 
     package init(to target: ClientTarget, through proxy: ClientTarget?) {
-        (self.target, self.proxy) = (target, proxy)
+        self.target = target
+        self.proxy = proxy
         contexts = target.tls.map { ClientContextCache($0, speaking: HTTPConnection.protocolName) }
     }
 

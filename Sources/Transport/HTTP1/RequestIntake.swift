@@ -148,7 +148,8 @@ final class RequestIntake: ChannelInboundHandler, RemovableChannelHandler {
 extension UnsafeRawBufferPointer {
     /// The offset after the first empty line, which ends the headers or a chunked body; `count` if there is none.
     fileprivate var endOfEmptyLine: Int {
-        let (cr, lf) = (UInt8(ascii: "\r"), UInt8(ascii: "\n"))
+        let cr = UInt8(ascii: "\r")
+        let lf = UInt8(ascii: "\n")
         var offset = 3
         while offset < count {
             // Skip to the next offset at which `\r\n\r\n` could end, given the current byte.

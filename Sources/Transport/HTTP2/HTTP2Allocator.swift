@@ -24,8 +24,10 @@ enum HTTP2Allocator {
     ) -> UnsafeMutableRawPointer? {
         guard let new = realloc(old, size) else { return nil }
         guard old == nil, size >= frameBufferBytes else { return new }
-        let (page, address) = (Int(getpagesize()), Int(bitPattern: new))
-        let (start, end) = ((address + page - 1) / page * page, (address + size) / page * page)
+        let page = Int(getpagesize())
+        let address = Int(bitPattern: new)
+        let start = (address + page - 1) / page * page
+        let end = (address + size) / page * page
         if start < end { madvise(new + (start - address), end - start, MADV_DONTNEED) }
         return new
     }

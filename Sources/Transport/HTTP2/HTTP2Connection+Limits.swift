@@ -28,7 +28,8 @@ extension HTTP2Connection {
         var expired: [RPCCall] = []
         var late: [RPCCall] = []
         for call in calls where call.phase == .open {
-            let (deadline, arrival) = (call.deadline ?? .max, arrivalDeadline(of: call, at: now))
+            let deadline = call.deadline ?? .max
+            let arrival = arrivalDeadline(of: call, at: now)
             if deadline <= now {
                 expired.append(call)
             } else if arrival <= now {

@@ -41,7 +41,8 @@ extension HTTP2Connection {
 
     func cancelIfSlow(at now: Int64) -> Bool {
         guard let channel = context?.channel else { return false }
-        let (unwritten, isNetworkBusy) = (channel.unwrittenBytes, channel.isNetworkBusy)
+        let unwritten = channel.unwrittenBytes
+        let isNetworkBusy = channel.isNetworkBusy
         let isConnectionSlow = progress.isSlow(
             holding: bufferedBytes + channelBytes, unwritten: unwritten,
             isNetworkBusy: isNetworkBusy, at: now)
@@ -79,7 +80,8 @@ extension HTTP2Connection {
 
     /// Closes the connection after its open calls; GOAWAY tells the client that any call in flight was not processed.
     func closeWhenIdle() {
-        (isDraining, drainStartTime) = (true, loop.nowNanoseconds)
+        isDraining = true
+        drainStartTime = loop.nowNanoseconds
         sendFinalGoAway()
     }
 

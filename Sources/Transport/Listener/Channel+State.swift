@@ -26,8 +26,10 @@ extension Channel {
         var isBusy = false
         // The future is already complete, so the callback runs synchronously.
         info.assumeIsolated().whenSuccess { words in
-            let (segmentBytes, unacknowledged) = (words[4], words[6])
-            let (unsentBytes, windowBytes) = (words[36], words[57])
+            let segmentBytes = words[4]
+            let unacknowledged = words[6]
+            let unsentBytes = words[36]
+            let windowBytes = words[57]
             // A segment that this host's own queue has dropped counts as unsent.
             isBusy = unacknowledged > 0 || (unsentBytes > 0 && windowBytes >= segmentBytes)
         }

@@ -32,7 +32,8 @@ struct ClientProgress {
         lastCheck = now
         guard isConsecutive, movedBytes - markedBytes < min(bytes / 4, Limits.progressBytesMin)
         else {
-            (markedBytes, strikes) = (movedBytes, 0)
+            markedBytes = movedBytes
+            strikes = 0
             return false
         }
         strikes +=

@@ -35,7 +35,9 @@ final class ConnectionCharge: RecvByteBufferAllocator, @unchecked Sendable {
     }
 
     init(bytes: Int, readBytesMax: Int, to memory: MemoryAccount) {
-        (self.memory, self.readBytesMax, protocolBytes) = (memory, readBytesMax, bytes)
+        self.memory = memory
+        self.readBytesMax = readBytesMax
+        protocolBytes = bytes
         memory.chargeLongLived(bytes)
     }
 
@@ -47,7 +49,8 @@ final class ConnectionCharge: RecvByteBufferAllocator, @unchecked Sendable {
 
     func release() {
         memory.chargeLongLived(-(protocolBytes + readBytes - Self.readBytesMin))
-        (protocolBytes, readBytes) = (0, Self.readBytesMin)
+        protocolBytes = 0
+        readBytes = Self.readBytesMin
     }
 
     func nextBufferSize() -> Int? { readBytes }

@@ -33,7 +33,8 @@ struct ConnectionReserve {
         _ channel: any Channel, at now: Int64
     ) -> (isAdmitted: Bool, displaced: (any Channel)?) {
         if now >= dismissalEnd {
-            (dismissedHosts, dismissalEnd) = ([], now + Self.dismissalNanoseconds)
+            dismissedHosts = []
+            dismissalEnd = now + Self.dismissalNanoseconds
         }
         let isDismissed = dismissedHosts.contains(channel.remoteAddress?.hostText ?? "")
         let takenCount = slots.filter { now - $0.since < Self.tenureNanoseconds }.count

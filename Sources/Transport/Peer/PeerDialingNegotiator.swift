@@ -80,7 +80,8 @@ final class PeerDialingNegotiator: PeerNegotiator {
     func closed(_ connection: PeerConnection) { dial.closed(connection) }
 
     func failed(_ failure: ConnectionFailure) {
-        let (reason, fault) = (failure.description, failure.fault)
+        let reason = failure.description
+        let fault = failure.fault
         dial.failed(
             isSecured || fault.isCertificate
                 ? .untrusted(url: url, reason: reason, fault: fault)

@@ -37,7 +37,8 @@ package final class PeerFailureThrottle: Sendable {
             }
             var entry = entries[index]
             if now - entry.intervalStart >= intervalNanoseconds {
-                (entry.intervalStart, entry.reported) = (now, 0)
+                entry.intervalStart = now
+                entry.reported = 0
             }
             guard entry.reported < reportsMax else {
                 entries[index].suppressed += 1

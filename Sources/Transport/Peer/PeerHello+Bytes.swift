@@ -23,7 +23,8 @@ extension PeerHello {
         history.lastIndex = try PeerWire.read(&rest)
         if rest.readableBytes >= 9 {
             let flags = try PeerWire.read(&rest, as: UInt8.self)
-            (history.hasNoInboundPeer, history.isURLUnconfirmed) = (flags & 1 != 0, flags & 2 != 0)
+            history.hasNoInboundPeer = flags & 1 != 0
+            history.isURLUnconfirmed = flags & 2 != 0
             history.migration = try PeerWire.read(&rest)
         }
     }

@@ -183,7 +183,8 @@ public final class PeerLink: Sendable {
         let count = state.value.urls.count
         state.value.nextURL = count == 0 ? 0 : (state.value.nextURL + count - 1) % count
         let replaced = state.value.connection
-        (state.value.connection, state.value.suspectAtReadCount) = (connection, nil)
+        state.value.connection = connection
+        state.value.suspectAtReadCount = nil
         // The handler sees the old connection close before the new one opens, as after any other loss.
         replaced?.closeAsReplaced()
         if state.value.isStopped { connection.close() }

@@ -53,7 +53,8 @@ struct CertificateRules: Sendable {
         defer { GENERAL_NAMES_free(list) }
         let all = CertificateStore.elements(of: list).map { UnsafePointer<GENERAL_NAME>($0) }
         return all.filter { $0.pointee.type == type }.map { $0.pointee.d.ia5 }.map { text in
-            let (start, count) = (ASN1_STRING_get0_data(text), Int(ASN1_STRING_length(text)))
+            let start = ASN1_STRING_get0_data(text)
+            let count = Int(ASN1_STRING_length(text))
             return String(decoding: UnsafeBufferPointer(start: start, count: count), as: UTF8.self)
         }
     }

@@ -23,9 +23,10 @@ package final class ClientCertificates: Sendable {
         fileprivate var isReplaced = false
 
         init(name: String, host: String, notBefore: Int64, notAfter: Int64) {
-            (self.name, self.host, self.notBefore, self.notAfter) = (
-                name, host, notBefore, notAfter
-            )
+            self.name = name
+            self.host = host
+            self.notBefore = notBefore
+            self.notAfter = notAfter
         }
 
         /// - Parameter address: HOST:PORT.
@@ -63,7 +64,8 @@ package final class ClientCertificates: Sendable {
             where entries[index].name == seen.name && entries[index].host == seen.host {
                 if entries[index].notAfter < seen.notAfter { entries[index].isReplaced = true }
                 guard entries[index].isSame(seen) else { continue }
-                (entries[index].isRefused, entries[index].isReplaced) = (isRefused, false)
+                entries[index].isRefused = isRefused
+                entries[index].isReplaced = false
                 entries[index].lastSeen = now
                 if !isRefused { entries[index].connections += 1 }
             }

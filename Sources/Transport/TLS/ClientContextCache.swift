@@ -23,7 +23,8 @@ final class ClientContextCache: Sendable {
 
     /// - Parameter name: the ALPN protocol name.
     init(_ settings: ClientTLS, speaking name: String) {
-        (self.settings, protocolName) = (settings, name)
+        self.settings = settings
+        protocolName = name
         let trusted = settings.trustedCAFile.isEmpty ? SystemTrust.paths : [settings.trustedCAFile]
         paths = trusted + [settings.certificateFile, settings.keyFile].filter { !$0.isEmpty }
     }

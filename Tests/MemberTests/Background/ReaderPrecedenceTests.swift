@@ -96,7 +96,8 @@ import Testing
 
     @Test("a stalled reader holds up the work for ten minutes, and a later reader does so again")
     func stalledReader() {
-        var (readers, now) = (ReaderPrecedence(), Tick(milliseconds: 0))
+        var readers = ReaderPrecedence()
+        var now = Tick(milliseconds: 0)
         func secondsYielded(of seconds: Int, hasReader: Bool) -> Int {
             (0..<seconds).count { _ in
                 now = now.advanced(milliseconds: 1000)

@@ -21,7 +21,9 @@ import Testing
             $0.processNonce = number
             $0.members = members.map { id in
                 .with {
-                    ($0.id, $0.name, $0.peerURLs) = (id, "n\(id)", ["http://10.0.0.\(id):2380"])
+                    $0.id = id
+                    $0.name = "n\(id)"
+                    $0.peerURLs = ["http://10.0.0.\(id):2380"]
                 }
             }
         }
@@ -43,7 +45,8 @@ import Testing
         "bootstrap: a request for an earlier process, for others, or for one that lost its data is refused"
     )
     func refused() {
-        var (member, lost) = (participant(1), participant(1, isLost: true))
+        var member = participant(1)
+        var lost = participant(1, isLost: true)
         #expect(member.accept(order(for: 9, 1, 2)) != nil)
         #expect(member.accept(order(for: 1, 2, 3)) != nil)
         #expect(lost.accept(order(for: 1, 1, 2)) != nil)
@@ -58,16 +61,23 @@ import Testing
         let names = ["etcd-0", "etcd-1", "etcd-2"]
         func response(_ count: Int64, _ beyond: String...) -> DeclareMembersResponse {
             .with {
-                ($0.count, $0.surplus) = (count, beyond)
+                $0.count = count
+                $0.surplus = beyond
                 $0.members = names.map { name in .with { $0.name = name } }
             }
         }
-        let two = DeclareMembersRequest.with { ($0.count, $0.statefulSet) = (2, "etcd") }
+        let two = DeclareMembersRequest.with {
+            $0.count = 2
+            $0.statefulSet = "etcd"
+        }
         #expect(LeavingStep(response(2, "etcd-2"), to: two, of: "etcd-2") == .leaving)
         #expect(LeavingStep(response(2, "etcd-2"), to: two, of: "etcd-1") == .done)
         #expect(LeavingStep(response(2), to: two, of: "etcd-7") == .done)
         for (set, isAwaited) in [("etcd", true), ("other", false)] {
-            let request = DeclareMembersRequest.with { ($0.count, $0.statefulSet) = (2, set) }
+            let request = DeclareMembersRequest.with {
+                $0.count = 2
+                $0.statefulSet = set
+            }
             switch LeavingStep(response(3), to: request, of: "etcd-2") {
             case .wait: #expect(isAwaited)
             case .stays: #expect(!isAwaited)
@@ -96,7 +106,8 @@ import Testing
 
     @Test("bootstrap: of two requests that share a member, at most one is accepted by all")
     func overlapping() {
-        let (first, second): ([UInt64], [UInt64]) = ([1, 2, 3], [3, 4, 5])
+        let first: [UInt64] = [1, 2, 3]
+        let second: [UInt64] = [3, 4, 5]
         for orders in [[first, second], [second, first]] {
             var members = (1...5).map { participant($0) }
             for initialMembers in orders {
@@ -135,7 +146,9 @@ import Testing
         _ number: UInt64, _ state: ParticipantResponse.State, cluster: UInt64 = 0
     ) -> ParticipantResponse {
         .with {
-            ($0.state, $0.name, $0.clusterID) = (state, "n\(number)", cluster)
+            $0.state = state
+            $0.name = "n\(number)"
+            $0.clusterID = cluster
             $0.processNonce = 100 + number
             $0.peerURLs = ["http://10.0.0.\(number):2380"]
         }
@@ -143,7 +156,8 @@ import Testing
 
     @Test("bootstrap: no request is sent until all members report that they have no data")
     func steps() {
-        let (one, two) = (response(1, .waiting), response(2, .waiting))
+        let one = response(1, .waiting)
+        let two = response(2, .waiting)
         #expect(step([one, nil]) == .wait("no response from p1"))
         #expect(ordered([one, two]) == [0, 1])
         let ids = (1...2).map { number in

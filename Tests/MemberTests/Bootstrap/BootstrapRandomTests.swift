@@ -121,7 +121,10 @@ private struct Town {
             other == place || !members[other].votes || members[other].order != members[place].order
         }
         guard !members[place].votes || !isLast else { return }
-        if chance(50) { (members[place].order, members[place].votes) = (nil, false) }
+        if chance(50) {
+            members[place].order = nil
+            members[place].votes = false
+        }
     }
 
     mutating func step() {

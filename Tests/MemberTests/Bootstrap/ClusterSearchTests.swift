@@ -21,13 +21,21 @@ import Testing
     private func response(_ state: ParticipantResponse.State, cluster: UInt64 = 0)
         -> ParticipantResponse
     {
-        .with { ($0.state, $0.name, $0.clusterID) = (state, "n2", cluster) }
+        .with {
+            $0.state = state
+            $0.name = "n2"
+            $0.clusterID = cluster
+        }
     }
 
     private let order = BootstrapProposal.with {
         $0.processNonce = 7
-        $0.members = [2, 1].map { id in
-            .with { ($0.id, $0.name, $0.peerURLs) = (id, "n\(id)", ["http://n\(id):1"]) }
+        $0.members = [2, 1].map { (id: UInt64) in
+            .with {
+                $0.id = id
+                $0.name = "n\(id)"
+                $0.peerURLs = ["http://n\(id):1"]
+            }
         }
     }
 

@@ -65,7 +65,9 @@ struct MigrationVoteTests {
         let request = try #require(asked)
         for (other, isEnough) in [(2, false), (5, false), (1, true)] as [(UInt64, Bool)] {
             let response = MigrationResponse.with {
-                ($0.clusterID, $0.from, $0.isGranted) = (7, other, true)
+                $0.clusterID = 7
+                $0.from = other
+                $0.isGranted = true
             }
             member.receive(response, to: request, at: now)
             #expect((member.state.vote == 3) == isEnough)
@@ -130,8 +132,10 @@ struct MigrationVoteTests {
     func text() throws {
         var state = MigrationState(.sample(last: 3000))
         #expect(MigrationState(text: state.text) == state)
-        (state.ballot, state.vote) = (7, MemberID(.max))
-        (state.image, state.imageBallot) = (.sample(3), 6)
+        state.ballot = 7
+        state.vote = MemberID(.max)
+        state.image = .sample(3)
+        state.imageBallot = 6
         state.finalDigest = MigrationImage.sample(3).digest
         #expect(MigrationState(text: state.text) == state)
         #expect(MigrationState(text: "martlet takeover 2\n") == nil)

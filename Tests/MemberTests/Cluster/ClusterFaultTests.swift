@@ -464,7 +464,9 @@ import Transport
     func hostileNumbers() throws {
         for kind in 1...13 as ClosedRange<UInt64> {
             var fields = RaftMessageFields()
-            (fields.plain.kind, fields.plain.from, fields.plain.to) = (kind, 1, 2)
+            fields.plain.kind = kind
+            fields.plain.from = 1
+            fields.plain.to = 2
             #expect(fields.message != nil)
             for path in [
                 \MessageFields.term, \.index, \.indexTerm, \.commit,

@@ -181,7 +181,8 @@ import Testing
     func lateRefusal() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
-        let (asked, next) = ((leader + 1) % 3, (leader + 2) % 3)
+        let asked = (leader + 1) % 3
+        let next = (leader + 2) % 3
         cluster[asked].send(.put("k", "1"))
         cluster[asked].turn(at: cluster.now)
         let sent = cluster[asked].output.takeTraffic()
@@ -397,7 +398,8 @@ import Testing
     func movesTogether() throws {
         let cluster = try cluster()
         let leader = try #require(cluster.leader)
-        let (target, other) = ((leader + 1) % 3, (leader + 2) % 3)
+        let target = (leader + 1) % 3
+        let other = (leader + 2) % 3
         let tickets = [target, target, other].map {
             cluster[leader].send(.moveLeader(to: ClusterWorld.member($0)))
         }

@@ -44,7 +44,8 @@ import Testing
 
     @Test("stamps: a single write carries its stamp, and an idle cluster writes none")
     func singleWrite() throws {
-        let (before, index) = (try count(of: follower), lastIndex)
+        let before = try count(of: follower)
+        let index = lastIndex
         _ = cluster.ask(leader, .put("key", "value"))
         cluster.run(milliseconds: 10_000)
         #expect(try count(of: follower) == before + 1)
@@ -53,7 +54,8 @@ import Testing
 
     @Test("stamps: a series of writes gets one per second, and one more entry at its end")
     func series() throws {
-        let (before, index) = (try count(of: follower), lastIndex)
+        let before = try count(of: follower)
+        let index = lastIndex
         write(seconds: 3)
         cluster.run(milliseconds: 10_000)
         #expect(try count(of: follower) == before + 4)
@@ -75,7 +77,8 @@ import Testing
 
     @Test("stamps: a new leader does not advance that of a member that it has not reached")
     func newLeader() throws {
-        let (absent, present) = (try count(of: leader), try count(of: follower))
+        let absent = try count(of: leader)
+        let present = try count(of: follower)
         cluster.kill(leader)
         let next = try #require(cluster.awaitLeader(not: leader))
         cluster.run(milliseconds: 3000)
@@ -162,7 +165,8 @@ import Testing
     @Test("stamps: a lower count, or the same count with another nonce, is another history")
     func contradictions() throws {
         let common = try stamps(on: leader)
-        var (own, other) = (common, common)
+        var own = common
+        var other = common
         own.advance([ClusterWorld.member(follower)], nonce: 1)
         other.advance([ClusterWorld.member(follower)], nonce: 2)
         #expect(own.isContradicted(by: common))

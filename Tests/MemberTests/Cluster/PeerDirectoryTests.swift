@@ -92,7 +92,8 @@ import Testing
         directory.set([1, 2, 3].map(Self.row), removed: [])
         #expect(try Self.word(of: directory, to: 3) == .running)
         // It was elected, but its table is still the old one.
-        (status.raft.term, status.raft.leader) = (2, 1)
+        status.raft.term = 2
+        status.raft.leader = 1
         #expect(try Self.word(of: directory, to: 3) == .running)
         var state = StoreState.empty
         state.term = 2

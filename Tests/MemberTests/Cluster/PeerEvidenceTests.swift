@@ -68,7 +68,10 @@ import Testing
             // Restored, recovered or migrated: an operator has chosen this data.
             Self.alone { $0.isSoleInitialMember = false },
             // Its own incarnation can't be read.
-            Self.alone { ($0.beganEmpty, $0.incarnation) = (false, 0) },
+            Self.alone {
+                $0.beganEmpty = false
+                $0.incarnation = 0
+            },
         ]
         for own in states { #expect(evidence(Self.hello(), own) == nil) }
     }
@@ -113,7 +116,8 @@ import Testing
     @Test("a single-node cluster stops for a member with etcd's data under its cluster id")
     func etcdData() {
         var request = MigrationRequest()
-        (request.clusterID, request.from) = (0xc1, 2)
+        request.clusterID = 0xc1
+        request.from = 2
         #expect(Supersession(request, to: Self.alone())?.evidence == .etcdData)
         #expect(Supersession(request, to: Self.alone { $0.isSoleInitialMember = false }) == nil)
         request.clusterID = 0xc2
@@ -122,7 +126,8 @@ import Testing
 
     @Test("a copy of a member is refused, and a member that moved is not")
     func copies() {
-        let (listed, other) = ("http://10.0.0.2:2380", "http://10.0.0.9:2380")
+        let listed = "http://10.0.0.2:2380"
+        let other = "http://10.0.0.9:2380"
         let cases: [(url: String, state: Int, open: String?, isPair: Bool, isRefused: Bool)] = [
             // State 0: reached by a peer; 1: not yet; 2: not yet, and its own table lacks the URL.
             (listed, 1, nil, false, false), (listed, 0, listed, false, false),
@@ -181,7 +186,8 @@ import Testing
     @Test("a member that lost entries helps no candidate that lacks them, itself included")
     func votes() {
         var member = LogRegression()
-        let (short, full) = (Self.entry(3, 15), Self.entry(3, 18))
+        let short = Self.entry(3, 15)
+        let full = Self.entry(3, 18)
         let isNew = [0, 1].map { _ in member.learn(lostThrough: full, ownLast: short) }
         #expect(isNew == [true, false])
         #expect(!member.allows(.voteRequest(last: Self.entry(2, 40)), ownLast: short))
@@ -212,7 +218,8 @@ import Testing
         var old = Self.vote(1, try #require(MigrationState(text: migrated.text)))
         var asking = Self.vote(2, MigrationState(log))
         var responder = asking
-        let (asked, said) = (asking.nextRequest(at: now), old.nextRequest(at: now))
+        let asked = asking.nextRequest(at: now)
+        let said = old.nextRequest(at: now)
         let request = try #require(asked)
         asking.receive(old.respond(to: request, at: now), to: request, at: now)
         _ = responder.respond(to: try #require(said), at: now)

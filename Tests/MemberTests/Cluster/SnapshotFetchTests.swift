@@ -30,7 +30,9 @@ import Testing
             while try !rig.checkpointStep(pages: 100) { rig.settle() }
             return rig
         }
-        (successor, stranger, disk) = (rigs[0], rigs[1], rigs[0].disk.copy(.everything))
+        successor = rigs[0]
+        stranger = rigs[1]
+        disk = rigs[0].disk.copy(.everything)
         for rig in rigs { _ = rig.ask(.put("key", "later")) }
     }
 
@@ -42,7 +44,8 @@ import Testing
             try reader.connection.integer(
                 "SELECT rootpage FROM sqlite_master WHERE name = '\(table)'")
         }
-        let (disk, offset) = (disk.copy(.everything), Int(try #require(page) - 1) * 4096)
+        let disk = disk.copy(.everything)
+        let offset = Int(try #require(page) - 1) * 4096
         if isReadable {
             disk.flipBit("data/db", offset: offset + 9)
         } else {

@@ -35,7 +35,12 @@ private struct ConfigModel {
         case 3...10 where proposal != 0:
             let response = ConfigChange.Response(
                 member: members[below(members.count)], refusal: below(8) == 0 ? "no" : "")
-            try send(.respond, .with { ($0.id, $0.responses) = (proposal, [response]) })
+            try send(
+                .respond,
+                .with {
+                    $0.id = proposal
+                    $0.responses = [response]
+                })
         case 11...14 where proposal != 0: try send(.commit, .with { $0.id = proposal })
         case 15...17 where !requests.isEmpty: try deliver(requests[below(requests.count)])
         case 18: members = members.suffix(below(2) + 2) + [counter]
@@ -53,9 +58,10 @@ private struct ConfigModel {
 
     private mutating func change() -> ConfigChange {
         var change = ConfigChange.with {
-            ($0.id, $0.generation, $0.values, $0.backup) = (
-                counter, record.generation, record.values, record.backup
-            )
+            $0.id = counter
+            $0.generation = record.generation
+            $0.values = record.values
+            $0.backup = record.backup
         }
         switch below(4) {
         case 0:
@@ -64,7 +70,9 @@ private struct ConfigModel {
         case 1:
             change.backup.values[.bucket] = SettingValue(
                 name: ClusterSetting.bucket.rawValue, text: "\(counter)")
-        case 2: (change.backup.key, change.isAutomatic) = ("age\(counter)", below(2) == 0)
+        case 2:
+            change.backup.key = "age\(counter)"
+            change.isAutomatic = below(2) == 0
         default: change.backup.key = BackupConfig.noKey
         }
         return change
@@ -72,14 +80,17 @@ private struct ConfigModel {
 
     private mutating func send(_ action: ConfigRequest.Action, _ change: ConfigChange) throws {
         let request = ConfigRequest.with {
-            ($0.action, $0.change, $0.isVerified) = (action, change, true)
+            $0.action = action
+            $0.change = change
+            $0.isVerified = true
         }
         requests.append(request)
         if below(4) > 0 { try deliver(request) }
     }
 
     private mutating func deliver(_ request: ConfigRequest) throws {
-        let (before, id) = (record, request.change.id)
+        let before = record
+        let id = request.change.id
         for response in request.change.responses where response.refusal.isEmpty {
             acceptances[id, default: []].insert(response.member)
         }

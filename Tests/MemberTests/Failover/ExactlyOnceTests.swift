@@ -22,7 +22,8 @@ import Testing
     init() throws {
         cluster = try ClusterWorld(3)
         leader = try #require(cluster.awaitLeader())
-        (asked, other) = ((leader + 1) % 3, (leader + 2) % 3)
+        asked = (leader + 1) % 3
+        other = (leader + 2) % 3
         cluster.run(milliseconds: 500)
         revision = cluster[leader].pages.committedState.header.revision
     }
@@ -150,7 +151,13 @@ import Testing
 
     @Test("a deposed leader's own keep-alive and put are served by the next leader")
     func deposedLeader() throws {
-        _ = cluster.ask(leader, .leaseGrant(.with { ($0.id, $0.ttl) = (7, 60) }))
+        _ = cluster.ask(
+            leader,
+            .leaseGrant(
+                .with {
+                    $0.id = 7
+                    $0.ttl = 60
+                }))
         cluster.isolate(leader)
         let tickets = [
             cluster[leader].send(.leaseKeepAlive(LeaseKeepAliveRequest(id: 7))),

@@ -40,7 +40,8 @@ private final class CleanupRig {
                 ClockReading(wall: clock.milliseconds.withLock { $0 }, monotonic: 0)
             }
         }
-        (self.clock, self.adjust) = (clock, adjust)
+        self.clock = clock
+        self.adjust = adjust
         rig = try ReplicaRig.started(adjust)
         update()
         updateAndCompact()

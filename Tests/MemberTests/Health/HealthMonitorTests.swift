@@ -36,7 +36,8 @@ import Testing
     @Test("a slow failover turns no client away")
     func slowFailover() throws {
         let world = try ClusterWorld(3) {
-            ($0.fastFailover, $0.electionTimeoutMilliseconds) = (false, 5000)
+            $0.fastFailover = false
+            $0.electionTimeoutMilliseconds = 5000
             $0.closesWhenIsolated = true
         }
         let leader = try #require(world.awaitLeader())
@@ -51,7 +52,8 @@ import Testing
     func hungDisk() throws {
         let world = try ClusterWorld(3)
         let leader = try #require(world.awaitLeader())
-        let (sick, other) = ((leader + 1) % 3, (leader + 2) % 3)
+        let sick = (leader + 1) % 3
+        let other = (leader + 2) % 3
         world.run(milliseconds: 1000)
         world.writeMilliseconds[sick] = 1_000_000
         for round in 0..<10 {
@@ -74,7 +76,8 @@ import Testing
         arguments: [true, false])
     func cutLinkToLearner(closes: Bool) throws {
         let world = try ClusterWorld(4) {
-            ($0.closesWhenSick, $0.preferenceMilliseconds) = (closes, 1000)
+            $0.closesWhenSick = closes
+            $0.preferenceMilliseconds = 1000
             $0.voting = $0.member.id == ClusterWorld.id(3) ? .never : .movable
         }
         world.run(milliseconds: 5000)

@@ -35,7 +35,8 @@ import Testing
                 isSettled: pick(true, false))
             for _ in 0..<20 {
                 guard let step = plan.next else { break }
-                let (before, index) = (plan, Int(step.member.rawValue) - 1)
+                let before = plan
+                let index = Int(step.member.rawValue) - 1
                 plan.members[index].role = step.role
                 if let replaced = step.replaced {
                     plan.members[Int(replaced.rawValue) - 1].role = .learner
@@ -60,9 +61,9 @@ import Testing
         throws -> ClusterWorld
     {
         let world = try ClusterWorld(4) {
-            ($0.voting, $0.voterReplacementMilliseconds, $0.preferenceMilliseconds) = (
-                .movable, 4000, 2000
-            )
+            $0.voting = .movable
+            $0.voterReplacementMilliseconds = 4000
+            $0.preferenceMilliseconds = 2000
             adjust(Int($0.member.id - ClusterWorld.id(0)), &$0)
         }
         _ = world.awaitLeader()
@@ -167,13 +168,18 @@ import Testing
     @Test("a cluster grows only while its voters and the newcomer persist", arguments: [1, 3])
     func growth(from count: Int) throws {
         let world = try ClusterWorld(count) {
-            ($0.voting, $0.voterReplacementMilliseconds) = (.movable, 0)
-            ($0.executor.maxLearners, $0.executor.strictReconfigCheck) = (2, false)
+            $0.voting = .movable
+            $0.voterReplacementMilliseconds = 0
+            $0.executor.maxLearners = 2
+            $0.executor.strictReconfigCheck = false
         }
         let leader = try #require(world.awaitLeader())
         func addLearner() throws -> Int {
             let url = ClusterWorld.row(world.rigs.count).peerURLs
-            let request = MemberAddRequest.with { ($0.peerURLs, $0.isLearner) = (url, true) }
+            let request = MemberAddRequest.with {
+                $0.peerURLs = url
+                $0.isLearner = true
+            }
             _ = world.ask(leader, .memberAdd(request, nonce: 1))
             let rows = world[leader].replica.members.published.rows
             return try world.join(id: try #require(rows.first { $0.peerURLs == url }).id)

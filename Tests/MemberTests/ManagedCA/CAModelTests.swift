@@ -23,7 +23,8 @@ private struct CAModel {
 
     private var random: SeededGenerator
     private var record = CARecord.empty
-    private var (now, counter) = (Int64(0), 0)
+    private var now = Int64(0)
+    private var counter = 0
     private var members = [Files(name: "h0", trusted: ["ca"], issuer: "ca")]
     private var admitted: [Files] = []
     private var clients: [Files] = []
@@ -36,8 +37,14 @@ private struct CAModel {
 
     init(seed: UInt64) {
         random = SeededGenerator(seed: seed)
-        (record.generation, record.authorities) = (1, [.with { $0.pin = "ca" }])
-        record.hosts = [.with { ($0.name, $0.pin) = ("h0", "h0") }]
+        record.generation = 1
+        record.authorities = [.with { $0.pin = "ca" }]
+        record.hosts = [
+            .with {
+                $0.name = "h0"
+                $0.pin = "h0"
+            }
+        ]
     }
 
     private mutating func below(_ bound: Int) -> Int { Int(random.next(below: UInt64(bound))) }
@@ -47,8 +54,10 @@ private struct CAModel {
     private mutating func send(_ action: CARequest.Action, _ fill: (inout CARequest) -> Void)
         -> Bool
     {
-        var (request, changed) = (CARequest.with(fill), record)
-        (request.action, request.now) = (action, now)
+        var request = CARequest.with(fill)
+        var changed = record
+        request.action = action
+        request.now = now
         do throws(CARefusal) { try changed.apply(request, members: members.map(\.name)) } catch {
             return false
         }
@@ -62,7 +71,8 @@ private struct CAModel {
     }
 
     mutating func step() throws {
-        (now, counter) = (now + 1, counter + 1)
+        now = now + 1
+        counter = counter + 1
         switch below(20) {
         case 0: createToken()
         case 1, 2: try admit()
@@ -75,8 +85,12 @@ private struct CAModel {
             removed.append(members.remove(at: below(members.count)).name)
             record.remove(removed[removed.count - 1], leaving: members.map(\.name))
         case 6:
-            let (old, new) = (record.authorities[0].pin, "ca\(counter)")
-            send(.rotate) { ($0.name, $0.authority.pin) = (old, new) }
+            let old = record.authorities[0].pin
+            let new = "ca\(counter)"
+            send(.rotate) {
+                $0.name = old
+                $0.authority.pin = new
+            }
         case 7, 8: send(.confirmClients) { _ in }
         case 9, 10, 11: certify()
         case 12 where below(5) == 0: restore()
@@ -89,9 +103,10 @@ private struct CAModel {
             members[index] = own
             reports.append(
                 .with {
-                    ($0.name, $0.pin, $0.holds, $0.issuer) = (
-                        own.name, own.name, own.trusted, own.issuer
-                    )
+                    $0.name = own.name
+                    $0.pin = own.name
+                    $0.holds = own.trusted
+                    $0.issuer = own.issuer
                 })
             reports = reports.suffix(4)
         }
@@ -99,9 +114,12 @@ private struct CAModel {
     }
 
     private mutating func createToken() {
-        let (digest, uses) = (JoinToken.digest(of: "\(counter)"), 1 + below(2))
+        let digest = JoinToken.digest(of: "\(counter)")
+        let uses = 1 + below(2)
         send(.createToken) {
-            ($0.token.digest, $0.token.usesLeft, $0.seconds) = (digest, Int64(uses), 60)
+            $0.token.digest = digest
+            $0.token.usesLeft = Int64(uses)
+            $0.seconds = 60
         }
         tokens = tokens.suffix(2) + [(digest, now + 60, [], uses)]
     }
@@ -114,7 +132,11 @@ private struct CAModel {
         guard
             send(
                 .admit,
-                { ($0.token.digest, $0.host.name, $0.host.pin) = (token.digest, name, name) })
+                {
+                    $0.token.digest = token.digest
+                    $0.host.name = name
+                    $0.host.pin = name
+                })
         else {
             return
         }
@@ -129,7 +151,10 @@ private struct CAModel {
         let own = files(of: "c\(below(2))", by: record.clientIssuer)
         let known = clients.first { $0.name == own.name }
         let client = CARecord.Client.with {
-            ($0.name, $0.pin, $0.issuer, $0.expires) = (own.name, own.name, own.issuer, .max)
+            $0.name = own.name
+            $0.pin = own.name
+            $0.issuer = own.issuer
+            $0.expires = .max
             $0.stored = (known ?? own).issuer
         }
         // A quarter of the renewed certificates are never stored.
@@ -177,13 +202,25 @@ private struct CAModel {
     func seeding() throws {
         var record = CARecord.empty
         for generation: UInt64 in [3, 5] {
-            let copy = CARecord.with { ($0.generation, $0.authorities) = (generation, [.empty]) }
-            try record.apply(.with { ($0.action, $0.record) = (.seed, copy) }, members: [])
-            let token = CARecord.Token.with {
-                ($0.digest, $0.usesLeft) = (JoinToken.digest(of: ""), 1)
+            let copy = CARecord.with {
+                $0.generation = generation
+                $0.authorities = [.empty]
             }
             try record.apply(
-                .with { ($0.action, $0.token, $0.seconds) = (.createToken, token, 1) }, members: [])
+                .with {
+                    $0.action = .seed
+                    $0.record = copy
+                }, members: [])
+            let token = CARecord.Token.with {
+                $0.digest = JoinToken.digest(of: "")
+                $0.usesLeft = 1
+            }
+            try record.apply(
+                .with {
+                    $0.action = .createToken
+                    $0.token = token
+                    $0.seconds = 1
+                }, members: [])
             #expect(record.generation == generation)
         }
     }
@@ -192,18 +229,30 @@ private struct CAModel {
         "managed CA: a client that is withdrawn during a rotation stays listed until the next one")
     func withdrawal() throws {
         var record = CARecord.with {
-            ($0.authorities, $0.phase) = (
-                [.with { $0.pin = "old" }, .with { $0.pin = "new" }], .awaitingClients
-            )
+            $0.authorities = [.with { $0.pin = "old" }, .with { $0.pin = "new" }]
+            $0.phase = .awaitingClients
             $0.clients = [
-                .with { ($0.name, $0.pin, $0.issuer, $0.expires) = ("shop", "key", "new", 1) }
+                .with {
+                    $0.name = "shop"
+                    $0.pin = "key"
+                    $0.issuer = "new"
+                    $0.expires = 1
+                }
             ]
         }
-        try record.apply(.with { ($0.action, $0.name) = (.withdraw, "shop") }, members: [])
+        try record.apply(
+            .with {
+                $0.action = .withdraw
+                $0.name = "shop"
+            }, members: [])
         try record.apply(.with { $0.action = .confirmClients }, members: [])
         #expect(record.phase == .steady && record.clients.map(\.pin) == [""])
         try record.apply(
-            .with { ($0.action, $0.name, $0.authority.pin) = (.rotate, "new", "next") }, members: []
+            .with {
+                $0.action = .rotate
+                $0.name = "new"
+                $0.authority.pin = "next"
+            }, members: []
         )
         #expect(record.clients.isEmpty)
     }

@@ -11,7 +11,10 @@ import Testing
 @Suite struct BurstTests {
     private static let budget = MemoryBudget(limitBytes: 4 << 20)
     private static let list = ReplicaRequest.Body.leaseTimeToLive(
-        .with { ($0.id, $0.keys) = (7, true) })
+        .with {
+            $0.id = 7
+            $0.keys = true
+        })
     private static let writeThatReads = ReplicaRequest.Body.txn(
         TxnRequest(success: [
             .range(RangeRequest(key: "k", rangeEnd: "l")), .put(PutRequest(key: "a")),
@@ -161,7 +164,8 @@ import Testing
         var keepAlive = ReplicaRequest(
             origin: .replica, body: .leaseKeepAlive(LeaseKeepAliveRequest(id: 7)), byteCount: 0)
         var burst = keepAlive
-        (burst.isBurst, keepAlive.isBurst) = (true, false)
+        burst.isBurst = true
+        keepAlive.isBurst = false
         let full = try #require(
             (0...100_000).first { !Admission.admits(burst, count: $0, bytes: 0) })
         #expect(full > ReplicaLimits.queuedRequestsMax)
@@ -173,8 +177,10 @@ import Testing
     func window() throws {
         var table = ForwardTable(seed: 1)
         table.setTarget(to: 1, windowBytes: ReplicaLimits.forwardedUnacknowledgedBytesMax)
-        var (burst, light) = (Self.put(1), Self.put(15_000))
-        (burst.isBurst, light.connection) = (true, 1)
+        var burst = Self.put(1)
+        var light = Self.put(15_000)
+        burst.isBurst = true
+        light.connection = 1
         let fields = try #require(ForwardedRequestFields(table.add(burst, leader: 1)))
         #expect(try ForwardedRequestFields(decoding: fields.encoded()).request(from: 2).isBurst)
         while table.admits(burst) { _ = table.add(burst, leader: 1) }
@@ -191,7 +197,8 @@ import Testing
 
     @Test("a follower gives the slots beyond a full window to the connections that used them least")
     func windowSlots() {
-        var (table, queue) = (ForwardTable(seed: 1), RequestQueue())
+        var table = ForwardTable(seed: 1)
+        var queue = RequestQueue()
         table.setTarget(to: 1, windowBytes: 1 << 20)
         while table.admits(Self.put(1)) { _ = table.add(Self.put(1), leader: 1) }
         for connection in Array(repeating: UInt64(1), count: 400) + [2] {

@@ -51,7 +51,8 @@ import Testing
     ) {
         let cluster = try ClusterWorld(3) { settings in
             if settings.member.id == ClusterWorld.id(2) { settings.constrain(to: Self.small) }
-            (settings.executor.acceptedFormat, settings.partBytesMax) = (.encodedValues, 100_000)
+            settings.executor.acceptedFormat = .encodedValues
+            settings.partBytesMax = 100_000
         }
         // The format needs the consent of all members, which would reveal the limit to the first leader.
         let first = try #require(cluster.awaitLeader())

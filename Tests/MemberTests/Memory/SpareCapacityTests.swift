@@ -45,7 +45,8 @@ import Testing
 
     @Test("a sequence table agrees with a dictionary, and keeps its order")
     func model() {
-        var (table, model) = (SequenceTable<UInt64>(first: 7), [UInt64: UInt64]())
+        var table = SequenceTable<UInt64>(first: 7)
+        var model = [UInt64: UInt64]()
         for step in 0..<UInt64(5000) {
             let random = (step &* 0x9e37_79b9_7f4a_7c15) >> 33
             let sequence = table.next - min(table.next, random / 8 % 40)

@@ -51,7 +51,10 @@ import Testing
         let jobs = Jobs()
         let early = try leader()
         let late = try leader { job in jobs.waiting.withLock { $0.append(job) } }
-        let never = Compare.with { ($0.key, $0.operand) = ("none", .version(1)) }
+        let never = Compare.with {
+            $0.key = "none"
+            $0.operand = .version(1)
+        }
         let bodies: [ReplicaRequest.Body] = [
             .put(Self.put(30)), .put(Self.put(1, version: 1)),
             .txn(TxnRequest(success: [.put(Self.put(31)), .put(Self.put(32))])),

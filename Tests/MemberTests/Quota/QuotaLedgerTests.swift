@@ -17,7 +17,11 @@ import Testing
     init() throws { rig = try ExecutorRig() }
 
     private func rule(_ prefix: Bytes, perChild: Bool = false) -> QuotaRule {
-        .with { ($0.prefix, $0.isPerChild, $0.keysMax) = (prefix, perChild, 100_000) }
+        .with {
+            $0.prefix = prefix
+            $0.isPerChild = perChild
+            $0.keysMax = 100_000
+        }
     }
 
     private func put(_ key: String) throws {
@@ -76,7 +80,12 @@ import Testing
         let fullest = try #require(try ledger.fullest(1).first?.accounts.first)
         #expect(fullest.prefix == "/t/7/" && fullest.keys == added + 1)
 
-        try rig.run(.deleteRange(.with { ($0.key, $0.rangeEnd) = ("/t/", "/t0") }))
+        try rig.run(
+            .deleteRange(
+                .with {
+                    $0.key = "/t/"
+                    $0.rangeEnd = "/t0"
+                }))
         #expect(ledger.accounts.cachedCount <= 1024)
         try ledger.endBatch()
         #expect(try stored("sum(keys)") == 0)
@@ -94,8 +103,13 @@ import Testing
     @Test("writes that are faster than the count neither prolong it nor get past the limit")
     func runawayDuringCount() throws {
         for number in 0..<1000 { try put("/t/old/\(number)") }
-        try ledger.set(.with { ($0.prefix, $0.bytesMax) = ("/t/", 100_000) })
-        var (sent, refused) = (0, 0)
+        try ledger.set(
+            .with {
+                $0.prefix = "/t/"
+                $0.bytesMax = 100_000
+            })
+        var sent = 0
+        var refused = 0
         let steps = try finish {
             for _ in 0..<1000 {
                 sent += 1
@@ -129,7 +143,11 @@ import Testing
         // Each version counts as 100 bytes.
         let update = PutRequest.with { $0.key = "/t/123456789" }
         func acceptedUpdates() -> Int { (0..<100).count { _ in rig.refusal(.put(update)) == nil } }
-        try ledger.set(.with { ($0.prefix, $0.bytesMax) = ("/t/", 2000) })
+        try ledger.set(
+            .with {
+                $0.prefix = "/t/"
+                $0.bytesMax = 2000
+            })
         try finish()
         #expect(acceptedUpdates() == 25)
         for _ in 0..<2 {
@@ -159,8 +177,14 @@ import Testing
 
     @Test("the leader refuses a rule that no key fits, but a stored one stays valid")
     func tinyRule() throws {
-        let tiny = QuotaRule.with { ($0.prefix, $0.bytesMax) = ("/t/", 72) }
-        let request = QuotaRequest.with { ($0.action, $0.rule) = (.set, tiny) }
+        let tiny = QuotaRule.with {
+            $0.prefix = "/t/"
+            $0.bytesMax = 72
+        }
+        let request = QuotaRequest.with {
+            $0.action = .set
+            $0.rule = tiny
+        }
         let response = try QuotaResponse(decoding: rig.run(.control(.quota(request))))
         #expect(response.refusal.hasPrefix("no key fits") && !ledger.hasRules && tiny.fault == nil)
     }
@@ -169,7 +193,8 @@ import Testing
     func ruleCount() throws {
         func set(_ number: Int) throws -> String {
             let request = QuotaRequest.with {
-                ($0.action, $0.rule) = (.set, rule(Bytes("/\(number)/")))
+                $0.action = .set
+                $0.rule = rule(Bytes("/\(number)/"))
             }
             return try QuotaResponse(decoding: rig.run(.control(.quota(request)))).refusal
         }

@@ -71,7 +71,8 @@ private struct LeaderModel {
 
     private mutating func finish(_ request: ReplicaRequest) -> (group: Int, client: Int) {
         let ticket = ticket(of: request)
-        let (group, slot) = (Int(ticket.loop), Int(ticket.slot))
+        let group = Int(ticket.loop)
+        let slot = Int(ticket.slot)
         #expect(arrivals[slot] != nil, "executed twice")
         longestWaits[group] = max(longestWaits[group], microseconds - (arrivals[slot] ?? 0))
         arrivals[slot] = nil
@@ -160,7 +161,8 @@ private struct LeaderModel {
     @Test("small writes wait at most three batches behind expensive ones on their own connection")
     func sameConnection() {
         var small = Clients.apiServer
-        (small.connection, small.startMilliseconds) = (1, 1000)
+        small.connection = 1
+        small.startMilliseconds = 1000
         let waits = LeaderModel.longestWaits(small, Self.expensiveFlood(on: 1))
         #expect(waits[0] <= Self.boundMilliseconds)
         #expect(waits[1] >= 6000)

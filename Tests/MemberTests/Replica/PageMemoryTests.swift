@@ -38,7 +38,8 @@ private final class FakeUsage: PageUsage {
 
     @Test("memory: no batch starts while a reader pins too many pages")
     func heldUp() {
-        (usage.overlayBytes, usage.retiredBytes) = (100, 49)
+        usage.overlayBytes = 100
+        usage.retiredBytes = 49
         #expect(!memory.isBlockedByReader)
         usage.retiredBytes = 50
         #expect(memory.isBlockedByReader)

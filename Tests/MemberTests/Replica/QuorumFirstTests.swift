@@ -27,7 +27,8 @@ import Testing
         }
         cluster.run(milliseconds: 100)
         let fastest = try #require(cluster[leader].replica.sender.writeQuorum.fastest.first)
-        (self.cluster, self.leader) = (cluster, leader)
+        self.cluster = cluster
+        self.leader = leader
         fast = try #require(cluster.ids.firstIndex(of: fastest.rawValue))
         spare = 3 - leader - fast
     }
@@ -95,8 +96,10 @@ import Testing
 
     @Test("a quorum that is always late delays at most one broadcast in fifty")
     func credit() {
-        var (quorum, timeouts) = (QuorumFirst(), 0)
-        let (followers, now) = ([MemberID(2), MemberID(3)], Tick(milliseconds: 0))
+        var quorum = QuorumFirst()
+        var timeouts = 0
+        let followers = [MemberID(2), MemberID(3)]
+        let now = Tick(milliseconds: 0)
         for position: UInt64 in 1...1000 {
             var messages = followers.map {
                 Message(from: MemberID(1), to: $0, term: Term(1), body: .timeoutNow)

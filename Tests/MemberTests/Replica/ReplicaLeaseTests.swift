@@ -261,7 +261,8 @@ import Testing
         _ = rig.ask(.auth(.enable))
         while try !rig.checkpointStep(pages: 64) { rig.settle() }
         let corrupt = Outcome.failure(EtcdError.corrupt.status)
-        var (refusedRenewals, refusedQueries) = (0, 0)
+        var refusedRenewals = 0
+        var refusedQueries = 0
         for page in 2...rig.pages.committedState.pageCount {
             // When a page is corrupt that a start does not need
             let again = try rig.restarted(corrupting: page)

@@ -55,10 +55,10 @@ import Testing
 
     @Test("admission: a full queue still has slots for connections with few pending requests")
     func modest() {
-        let (countMax, bytesMax) = (ReplicaLimits.queuedRequestsMax, ReplicaLimits.queuedBytesMax)
-        let (count, bytes) = (
-            ReplicaLimits.lightLoadRequestsReserve, ReplicaLimits.lightLoadBytesReserve
-        )
+        let countMax = ReplicaLimits.queuedRequestsMax
+        let bytesMax = ReplicaLimits.queuedBytesMax
+        let count = ReplicaLimits.lightLoadRequestsReserve
+        let bytes = ReplicaLimits.lightLoadBytesReserve
         var request = Self.put(1)
         #expect(!Admission.admits(request, count: countMax, bytes: bytesMax))
         request.isLightlyLoaded = true
@@ -148,7 +148,8 @@ import Testing
     @Test("queue: positions stay valid while many requests are added and removed")
     func manyTurns() {
         var queue = RequestQueue()
-        var (next, expected) = (0, 0)
+        var next = 0
+        var expected = 0
         for turn in 0..<20_000 {
             queue.append(Self.put(next))
             next += 1

@@ -90,7 +90,8 @@ import Testing
             #expect(try rig.replica.tip?.executor.compactor.isPending() == false)
             return rig.pages.tipState.index - state.index
         }
-        let (slow, fast) = (try entryCount(isSlow: true), try entryCount(isSlow: false))
+        let slow = try entryCount(isSlow: true)
+        let fast = try entryCount(isSlow: false)
         #expect(slow > fast)
     }
 
@@ -209,7 +210,8 @@ import Testing
     func busyHost(processor: UInt64, elapsed: UInt64, isSpent: Bool) {
         let allowance = ProcessorAllowance()
         allowance.readClock()
-        (allowance.clock, allowance.elapsedClock) = ({ processor }, { elapsed })
+        allowance.clock = { processor }
+        allowance.elapsedClock = { elapsed }
         allowance.readClock()
         #expect(allowance.isSpent == isSpent)
     }

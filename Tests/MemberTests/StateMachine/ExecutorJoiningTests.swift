@@ -11,7 +11,11 @@ import Testing
 
 @Suite struct ExecutorJoiningTests {
     private func join(_ name: String, _ url: String) -> ReplicaRequest.Body {
-        .memberReplace(.with { ($0.name, $0.peerURLs) = (name, [url]) }, nonce: 7)
+        .memberReplace(
+            .with {
+                $0.name = name
+                $0.peerURLs = [url]
+            }, nonce: 7)
     }
 
     private func declare(
@@ -20,7 +24,11 @@ import Testing
         cluster.beginBatch()
         return try DeclareMembersResponse(
             decoding: cluster.rig.executor.execute(
-                .declareMembers(.with { ($0.count, $0.version) = (count, version) })))
+                .declareMembers(
+                    .with {
+                        $0.count = count
+                        $0.version = version
+                    })))
     }
 
     @Test(
@@ -54,7 +62,9 @@ import Testing
         let cluster = try ClusterRig(others: [.voter])
         for (id, name) in [(ClusterRig.own, "n-1"), (1, "n-3")] {
             let publish = PublishMemberRequest.with {
-                ($0.id, $0.name, $0.clientURLs) = (id, name, ["http://\(name):2"])
+                $0.id = id
+                $0.name = name
+                $0.clientURLs = ["http://\(name):2"]
             }
             _ = try cluster.change(.publishMember(publish))
         }
@@ -65,14 +75,23 @@ import Testing
             ).surplus
         }
         let two = DeclareMembersRequest.with {
-            ($0.count, $0.version) = (2, 7)
-            ($0.statefulSet, $0.firstOrdinalPlusOne) = ("n", 2)
+            $0.count = 2
+            $0.version = 7
+            $0.statefulSet = "n"
+            $0.firstOrdinalPlusOne = 2
         }
         #expect(try beyond(two) == ["n-3"])
         #expect(try cluster.refusal(join("n-4", "http://n-4:1")) == .notCapable)
         // An operator's declaration has only the count, and so does that of the previous release, which omits the pods.
         #expect(try beyond(.with { $0.count = 2 }).isEmpty)
-        #expect(try beyond(.with { ($0.count, $0.version, $0.statefulSet) = (2, 8, "n") }).isEmpty)
+        #expect(
+            try beyond(
+                .with {
+                    $0.count = 2
+                    $0.version = 8
+                    $0.statefulSet = "n"
+                }
+            ).isEmpty)
     }
 
     @Test("joining: a stale count from the same source is ignored; an operator's always applies")

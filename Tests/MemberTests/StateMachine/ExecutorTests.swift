@@ -421,9 +421,9 @@ import Testing
 
     @Test("lease ids: the same seed gives the same ids, all positive")
     func leaseIDs() {
-        var (one, two, other) = (
-            LeaseIDGenerator(seed: 1), LeaseIDGenerator(seed: 1), LeaseIDGenerator(seed: 2)
-        )
+        var one = LeaseIDGenerator(seed: 1)
+        var two = LeaseIDGenerator(seed: 1)
+        var other = LeaseIDGenerator(seed: 2)
         let ids = (0..<1000).map { _ in one.next() }
         #expect(ids == (0..<1000).map { _ in two.next() })
         #expect(ids.allSatisfy { $0 > 0 } && Set(ids).count == 1000)

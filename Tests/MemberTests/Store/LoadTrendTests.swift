@@ -8,7 +8,8 @@ import Testing
 @Suite struct LoadTrendTests {
     /// The numbers of the samples, from 1, at which a burst has ended.
     private func endings(_ growths: [Int]) -> [Int] {
-        var (trend, total) = (LoadTrend(), 0)
+        var trend = LoadTrend()
+        var total = 0
         return growths.compactMap { growth in
             total += growth
             trend.sample(total: total)

@@ -25,7 +25,8 @@ import Testing
         "outline: a lagging node is in the same cluster; one with only the same first entries is not"
     )
     func related() throws {
-        let (node, other) = (try node("a", keys: 1...6), try node("b", keys: 1...6))
+        let other = try node("b", keys: 1...6)
+        let node = try node("a", keys: 1...6)
         try node.close(1...5)
         let behind = try outline(node)
         try node.open(1, 6...8)

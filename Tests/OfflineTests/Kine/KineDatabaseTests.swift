@@ -11,7 +11,8 @@ import Testing
 @Suite struct KineDatabaseTests {
     /// The files of a server that was killed: one key is in the database, two are in its log only.
     private func killed() throws -> KineFolder {
-        let (folder, server) = (try KineFolder(), try KineFolder())
+        let folder = try KineFolder()
+        let server = try KineFolder()
         let connection = try Connection(path: "\(server.path)/db")
         try connection.execute("PRAGMA page_size = 4096; PRAGMA journal_mode = WAL")
         try connection.execute("\(KineTable.create); \(KineTable.make("/a", "1"))")
@@ -93,7 +94,8 @@ import Testing
 
     @Test("log: stale frames after the end of the WAL are not corruption")
     func earlierRound() throws {
-        let (folder, server) = (try KineFolder(), try KineFolder())
+        let folder = try KineFolder()
+        let server = try KineFolder()
         let connection = try Connection(path: "\(server.path)/db")
         try connection.execute("PRAGMA journal_mode = WAL; \(KineTable.create)")
         for number in 1...9 { try connection.execute(KineTable.make("/k\(number)", "1")) }

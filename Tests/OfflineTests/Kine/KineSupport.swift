@@ -111,9 +111,8 @@ enum KineTable {
 extension KineRow {
     /// "key=value created/changed v version ttl seconds".
     fileprivate var text: String {
-        let (key, value) = (
-            String(decoding: key, as: UTF8.self), String(decoding: value, as: UTF8.self)
-        )
+        let key = String(decoding: key, as: UTF8.self)
+        let value = String(decoding: value, as: UTF8.self)
         let lease = timeToLive > 0 ? " ttl \(timeToLive)" : ""
         return isDeleted
             ? "\(key) deleted at \(revision)"

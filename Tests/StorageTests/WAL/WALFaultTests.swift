@@ -305,7 +305,8 @@ struct WALFaultTests {
         let disk = SimulatedDisk()
         disk.copyOnWrite()
         var options = WALRun.options
-        (options.segmentBytes, options.freeBytesKept) = (64 << 10, 1000)
+        options.segmentBytes = 64 << 10
+        options.freeBytesKept = 1000
         let (store, _) = try LogStore.open(disk: disk, directory: "wal", options: options)
         _ = try store.append([WALRun.entry(1, term: 1, bytes: 100)])
         _ = try store.flush()

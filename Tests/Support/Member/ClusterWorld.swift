@@ -56,7 +56,9 @@ final class ClusterWorld {
         segmentBytes: Int = Storage.LogLimits.segmentBytes,
         _ adjust: @escaping (inout ReplicaSettings) -> Void = { _ in }
     ) throws {
-        (self.adjust, self.clusterID, self.segmentBytes) = (adjust, clusterID, segmentBytes)
+        self.adjust = adjust
+        self.clusterID = clusterID
+        self.segmentBytes = segmentBytes
         rigs = Array(repeating: nil, count: count)
         disks = stored
         for _ in stored.count..<count { try addDisk() }

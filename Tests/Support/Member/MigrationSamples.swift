@@ -43,7 +43,9 @@ extension MigrationRequest {
         term: UInt64 = 2, content: UInt32 = 0, image: MigrationImage? = nil
     ) -> MigrationRequest {
         var request = MigrationRequest()
-        (request.clusterID, request.from, request.ballot) = (7, from, ballot)
+        request.clusterID = 7
+        request.from = from
+        request.ballot = ballot
         request.kindNumber = kind.rawValue
         request.image = image
         request.outline = .sample(last: last, first: first, term: term, content: content)

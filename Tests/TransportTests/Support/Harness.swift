@@ -29,7 +29,10 @@ final class Harness {
         let rpc = other?.rpc ?? RecordingRPC()
         let http = other?.http ?? DescribingHTTP()
         let log = other?.log ?? EventLog()
-        (self.loop, self.rpc, self.http, self.log) = (loop, rpc, http, log)
+        self.loop = loop
+        self.rpc = rpc
+        self.http = http
+        self.log = log
         channel = EmbeddedChannel(loop: loop)
         context =
             other?.context

@@ -62,7 +62,8 @@ package enum Base64 {
             bytes.append(UInt8(truncatingIfNeeded: group >> 16))
             bytes.append(UInt8(truncatingIfNeeded: group >> 8))
             bytes.append(UInt8(truncatingIfNeeded: group))
-            (group, count) = (0, 0)
+            group = 0
+            count = 0
         }
         // A single trailing character cannot encode a byte. Padding, if present, must complete the last group.
         guard count != 1, padding == 0 || count >= 2 && padding + count == 4 else { return nil }

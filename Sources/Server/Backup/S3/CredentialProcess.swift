@@ -63,7 +63,8 @@ enum CredentialProcess {
     /// Reads until EOF; nil on timeout, on too much output, or when stopping.
     private static func read(_ descriptor: Int32, stopping: StopSignal) -> [UInt8]? {
         let deadline = MonotonicClock.nanoseconds + timeoutNanoseconds
-        var (bytes, buffer) = ([UInt8](), [UInt8](repeating: 0, count: 4096))
+        var bytes = [UInt8]()
+        var buffer = [UInt8](repeating: 0, count: 4096)
         while MonotonicClock.nanoseconds < deadline, bytes.count <= outputBytesMax,
             !stopping.isTriggered
         {

@@ -18,7 +18,9 @@ final class S3Archive: ArchiveStore {
 
     /// - Parameter root: the archive's path below the bucket prefix; either empty or ending with a slash.
     init(_ bucket: S3Bucket, root: String, stopping: StopSignal = StopSignal()) {
-        (self.bucket, self.root, self.stopping) = (bucket, root, stopping)
+        self.bucket = bucket
+        self.root = root
+        self.stopping = stopping
     }
 
     var location: String { "\(bucket.location)\(root)" }

@@ -37,12 +37,15 @@ struct S3Bucket: Sendable {
     private static let partsMax = 10_000
 
     init(_ location: BucketLocation, _ access: BucketAccess) {
-        (self.location, warnings) = (location, access.warnings(for: location.bucket))
-        (region, credentials) = (access.region, S3Credentials(access))
+        self.location = location
+        warnings = access.warnings(for: location.bucket)
+        region = access.region
+        credentials = S3Credentials(access)
         let address = access.endpoint.address(of: location.bucket)
         var server = access.target(access.endpoint.url)
         server.host = address.host
-        (target, root) = (server, address.path)
+        target = server
+        root = address.path
         connections = HTTPConnectionPool(to: server, through: access.proxyTarget(for: server))
     }
 
@@ -135,7 +138,8 @@ struct S3Bucket: Sendable {
     func download(_ name: String, _ body: ([UInt8], UInt64) throws(CommandError) -> Void)
         throws(CommandError)
     {
-        var (offset, size) = (0, 1)
+        var offset = 0
+        var size = 1
         while offset < size {
             let response = try refusingOnError {
                 try sendRequest(
@@ -163,7 +167,8 @@ struct S3Bucket: Sendable {
     ) throws(S3Error) -> HTTPClient.Response {
         throttle.enter()
         defer { throttle.leave() }
-        var (retries, limit) = (0, Self.retriesMax)
+        var retries = 0
+        var limit = Self.retriesMax
         while true {
             do throws(S3Error) {
                 let response = try throttle.attempt { () throws(S3Error) in
@@ -211,7 +216,8 @@ struct S3Bucket: Sendable {
             if let replacementKey { replacementKey } else {
                 try credentials.key(stopping: stopping)
             }
-        let (now, bodyDigest) = (WallTime.now().compact, SHA256.text(SHA256.of(body)))
+        let now = WallTime.now().compact
+        let bodyDigest = SHA256.text(SHA256.of(body))
         var headers = [
             ("host", target.hostHeader), ("x-amz-content-sha256", bodyDigest), ("x-amz-date", now),
         ]
@@ -271,8 +277,10 @@ struct S3Bucket: Sendable {
 
     /// The texts of all XML elements with this name, which must not be nested in each other.
     static func elements(_ name: String, of document: [UInt8]) -> [String] {
-        let (open, close) = (Array("<\(name)>".utf8), Array("</\(name)>".utf8))
-        var (texts, start): ([String], Int?) = ([], nil)
+        let open = Array("<\(name)>".utf8)
+        let close = Array("</\(name)>".utf8)
+        var texts: [String] = []
+        var start: Int? = nil
         for position in document.indices where document[position] == UInt8(ascii: "<") {
             if document[position...].starts(with: open) {
                 start = position + open.count

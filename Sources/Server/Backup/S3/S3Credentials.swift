@@ -52,7 +52,10 @@ final class S3Credentials: Sendable {
         do throws(S3Error) {
             let key = try access.fetchKey(from: source, stopping: stopping)
             let refreshAt = key.expiry.map { $0 - min(Self.marginSeconds, max(0, $0 - now) / 2) }
-            state.withLock { ($0.key, $0.refreshAt) = (key, refreshAt ?? .max) }
+            state.withLock {
+                $0.key = key
+                $0.refreshAt = refreshAt ?? .max
+            }
             return key
         } catch {
             // Fall back to the cached key until it expires.
@@ -75,7 +78,10 @@ final class S3Credentials: Sendable {
     private func reloadSource() -> CredentialSource {
         do throws(ConfigurationError) {
             let source = try access.reloadedSource()
-            state.withLock { ($0.source, $0.reloadProblem) = (source, nil) }
+            state.withLock {
+                $0.source = source
+                $0.reloadProblem = nil
+            }
         } catch {
             let problem = "\(error)"
             state.withLock { $0.reloadProblem = problem }

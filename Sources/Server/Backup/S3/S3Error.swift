@@ -87,7 +87,8 @@ struct S3Refusal {
         }
         let text = details.isEmpty ? "no reason given" : details.joined(separator: ": ")
         let cause = Cause(code: code)
-        (status, self.cause) = (response.status, cause)
+        status = response.status
+        self.cause = cause
         isTransient =
             response.status >= 500 || [408, 429].contains(response.status) || cause == .temporary
             || cause == .slowDown

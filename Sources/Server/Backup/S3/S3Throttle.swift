@@ -19,11 +19,18 @@ final class S3Throttle: @unchecked Sendable {
 
         mutating func noteSuccess() {
             successes += 1
-            if successes >= size { (size, successes) = (min(size + 1, Self.sizeMax), 0) }
+            if successes >= size {
+                size = min(size + 1, Self.sizeMax)
+                successes = 0
+            }
         }
 
         mutating func noteFailure(sentIn sent: Int) {
-            if sent == round { (size, successes, round) = (max(1, size / 2), 0, round + 1) }
+            if sent == round {
+                size = max(1, size / 2)
+                successes = 0
+                round = round + 1
+            }
         }
     }
 

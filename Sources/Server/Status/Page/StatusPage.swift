@@ -72,7 +72,8 @@ struct StatusPage {
         let now = MonotonicClock.now.milliseconds
         let points = stride(from: samples.count - 1, through: step, by: -step).reversed().map {
             index in
-            let (earlier, sample) = (samples[index - step], samples[index])
+            let earlier = samples[index - step]
+            let sample = samples[index]
             let seconds = max(1, Double(sample.milliseconds - earlier.milliseconds)) / 1000
             return JSON([
                 JSON((now - sample.milliseconds) / 1000),

@@ -28,7 +28,8 @@ final class ClusterReporter: Sendable {
     private let latest = Mutex<Round?>(nil)
 
     init(_ observer: MemberObserver, peers: PeerNetwork) {
-        (self.observer, self.peers) = (observer, peers)
+        self.observer = observer
+        self.peers = peers
     }
 
     /// Calls `done` on `loop` with this member's report, followed by its peers' reports.
@@ -40,7 +41,8 @@ final class ClusterReporter: Sendable {
             let age = latest?.ended.map(MonotonicClock.now.since) ?? .max
             pause = Self.pauseMilliseconds - min(age, Self.pauseMilliseconds)
             let promise = loop.makePromise(of: [MemberReport].self)
-            (newPromise, latest) = (promise, Round(reports: promise.futureResult))
+            newPromise = promise
+            latest = Round(reports: promise.futureResult)
             return promise.futureResult
         }
         if let newPromise {

@@ -20,8 +20,10 @@ final class LeaderChangeFile: Sendable {
     private let queue = DispatchQueue(label: "martlet.leader-changes")
 
     init(in directory: DataDirectory, of identity: Identity, logger: Logger) {
-        (path, disk) = ("\(directory.path)/\(FileName.leaderChanges)", directory.disk)
-        (self.identity, self.logger) = (identity, logger)
+        path = "\(directory.path)/\(FileName.leaderChanges)"
+        disk = directory.disk
+        self.identity = identity
+        self.logger = logger
     }
 
     /// The saved changes; none if the file is missing or corrupt, or dates from before a rejoin or a recovery.

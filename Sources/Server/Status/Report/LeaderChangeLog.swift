@@ -27,7 +27,8 @@ struct LeaderChangeLog {
 
     /// - Parameter changes: those from before a restart.
     init(of ownID: MemberID, changes: [LeaderChange]) {
-        (self.ownID, self.changes) = (ownID, changes)
+        self.ownID = ownID
+        self.changes = changes
     }
 
     /// Updates the names; the leader's is kept after its removal, which may come before the next election.
@@ -40,7 +41,8 @@ struct LeaderChangeLog {
         switch message.body {
         case .heartbeat, .append, .committed:
             if message.from == leader, message.term == term {
-                (lastHeard, closed) = (now, nil)
+                lastHeard = now
+                closed = nil
             }
         case .timeoutNow, .voteRequest(_, isTransfer: true):
             if recentTransfer(before: now) == nil { transfer = (now, "") }
@@ -74,15 +76,23 @@ struct LeaderChangeLog {
         if let leader, nextTerm > term {
             let (cause, began) = cause(now: now)
             var change = LeaderChange.empty
-            (change.time, change.term, change.cause) = (time, nextTerm.rawValue, cause.rawValue)
-            (change.former, change.leader) = (leader.rawValue, next.rawValue)
-            (change.formerName, change.leaderName) = (names[leader] ?? "", names[next] ?? "")
+            change.time = time
+            change.term = nextTerm.rawValue
+            change.cause = cause.rawValue
+            change.former = leader.rawValue
+            change.leader = next.rawValue
+            change.formerName = names[leader] ?? ""
+            change.leaderName = names[next] ?? ""
             change.reason = cause == .transfer ? transfer?.reason ?? "" : ""
             change.outageMilliseconds = Int64(now - min(began, now))
             changes = changes.suffix(Self.changesMax - 1) + [change]
         }
-        (leader, term, lastHeard) = (next, nextTerm, now)
-        (closed, lost, transfer) = (nil, nil, nil)
+        leader = next
+        term = nextTerm
+        lastHeard = now
+        closed = nil
+        lost = nil
+        transfer = nil
     }
 
     /// Why the last leader's term ended, and when it stopped serving.

@@ -20,7 +20,9 @@ struct LinkHistory {
 
     mutating func connected(from address: String) {
         // The clone may have been the member itself: after a reboot, it is refused until its old connection times out.
-        (self.address, clone, unlisted) = (address, nil, nil)
+        self.address = address
+        clone = nil
+        unlisted = nil
     }
 
     mutating func disconnected(now: UInt64) {

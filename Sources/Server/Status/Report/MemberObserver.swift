@@ -36,7 +36,10 @@ final class MemberObserver: Sendable {
         private(set) var isFailing = false
 
         mutating func note(successes now: Double, failures: UInt64) {
-            if now != successes { (successes, failuresAtSuccess) = (now, failures) }
+            if now != successes {
+                successes = now
+                failuresAtSuccess = failures
+            }
             isFailing = failures > failuresAtSuccess
         }
     }
@@ -83,14 +86,21 @@ final class MemberObserver: Sendable {
         _ status: SharedStatus,
         _ metrics: Metrics, _ activity: Activity, _ sink: LogSink, _ memory: NodeMemory? = nil
     ) {
-        (self.memory, self.leaderChangeFile, self.events) = (memory, leaderChangeFile, events)
+        self.memory = memory
+        self.leaderChangeFile = leaderChangeFile
+        self.events = events
         followed = Mutex((check.running, nil))
-        (restartChecker, shownSettings) = (RestartChecker(check), check.source?.shown ?? [])
+        restartChecker = RestartChecker(check)
+        shownSettings = check.source?.shown ?? []
         metrics.restart.bind(restartChecker)
         space = SpaceObserver(check.running, status.published)
         dataDirectory = Configuration.absolutePath(check.running.dataDirectory)
-        (configuration, identity, self.status) = (check.running, check.store.identity, status)
-        (self.metrics, self.activity, self.sink) = (metrics, activity, sink)
+        configuration = check.running
+        identity = check.store.identity
+        self.status = status
+        self.metrics = metrics
+        self.activity = activity
+        self.sink = sink
         var first = State(
             history: LoadHistory(first: LoadHistory.Sample(milliseconds: began.milliseconds)))
         first.stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
@@ -151,11 +161,11 @@ final class MemberObserver: Sendable {
         let stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
         // Always retry after an error, because fixing a file's permissions does not change its stamp.
         if state.withLock({ $0.stamps != stamps || $0.fileError != nil }) {
-            let (reports, fault) = (
-                configuration.certificateReports(), configuration.credentialFilesError()
-            )
+            let reports = configuration.certificateReports()
+            let fault = configuration.credentialFilesError()
             state.withLock { state in
-                (state.stamps, state.fileError) = (stamps, fault)
+                state.stamps = stamps
+                state.fileError = fault
                 // The previous certificates stay in use until the new ones load.
                 if fault == nil { state.certificates = reports }
             }
@@ -186,7 +196,8 @@ final class MemberObserver: Sendable {
 
     func bundle() -> MemberBundle {
         .with {
-            ($0.settings, $0.events) = (shownSettings, sink.recentEvents.lines)
+            $0.settings = shownSettings
+            $0.events = sink.recentEvents.lines
             $0.metrics = String(decoding: metrics.exposition(), as: UTF8.self)
         }
     }
@@ -195,7 +206,8 @@ final class MemberObserver: Sendable {
     func report() -> MemberReport {
         var report = MemberReport(id: identity.member.rawValue, clusterID: identity.clusterID)
         report.release = Product.version
-        (report.config, report.events) = (followed.withLock { $0.report }, events.log())
+        report.config = followed.withLock { $0.report }
+        report.events = events.log()
         report.incarnationDigest = status.replica.incarnation == 0 ? 0 : digest(of: "")
         report.time = WallClock.nanosecondsSince1970 / 1_000_000
         report.uptimeSeconds = Int64(MonotonicClock.now.since(began) / 1000)
@@ -212,9 +224,8 @@ final class MemberObserver: Sendable {
         report.standby?.relay?.misconfiguration = configuration.relayMisconfiguration ?? ""
         report.standby?.relay?.target = .with {
             $0.endpoints = configuration.standby.endpoints.map(\.description)
-            ($0.requestBytesMax, $0.operationsMax) = (
-                Int64(configuration.requestBytesMax), Int64(configuration.maxTxnOps)
-            )
+            $0.requestBytesMax = Int64(configuration.requestBytesMax)
+            $0.operationsMax = Int64(configuration.maxTxnOps)
         }
         report.standby?.relay?.verifiesCertificates = configuration.requiresClientCertificate
         addStatus(to: &report)
@@ -225,24 +236,20 @@ final class MemberObserver: Sendable {
     }
 
     private func addStatus(to report: inout MemberReport) {
-        (report.term, report.leader) = (
-            status.raft.term.rawValue, status.raft.leader?.rawValue ?? 0
-        )
-        (report.lastTerm, report.lastIndex) = (
-            status.raft.last.term.rawValue, status.raft.last.index.rawValue
-        )
-        (report.committed, report.applied) = (
-            status.raft.committed.rawValue, status.published.applied.rawValue
-        )
+        report.term = status.raft.term.rawValue
+        report.leader = status.raft.leader?.rawValue ?? 0
+        report.lastTerm = status.raft.last.term.rawValue
+        report.lastIndex = status.raft.last.index.rawValue
+        report.committed = status.raft.committed.rawValue
+        report.applied = status.published.applied.rawValue
         let membership = status.raft.membership
         report.voters = membership.voters.map(\.idText)
         report.outgoingVoters = membership.outgoing.map(\.idText)
         report.revision = status.published.revision
         report.compactedRevision = max(0, status.published.compactedRevision)
         report.lastCompaction = Int64(metrics.mvcc.compactionLastSeconds.value)
-        (report.databaseBytes, report.bytesInUse) = (
-            status.published.totalBytes, status.published.bytesInUse
-        )
+        report.databaseBytes = status.published.totalBytes
+        report.bytesInUse = status.published.bytesInUse
         report.desiredSize = Int64(status.members.desiredSize)
         report.diskWaitMilliseconds = Int64(
             status.saves.oldestSave.map(MonotonicClock.now.since) ?? 0)
@@ -306,7 +313,8 @@ final class MemberObserver: Sendable {
             link.isHalfOpen = !link.isConnected && state.halfOpenHosts.contains(address)
             return link
         }
-        (report.certificates, report.fileError) = (state.certificates, state.fileError ?? "")
+        report.certificates = state.certificates
+        report.fileError = state.fileError ?? ""
         report.earlierCommitted = state.history.sample(secondsAgo: 5).committed
         let fsync = state.history.fsyncSeconds(until: metrics.disk.walFsyncSeconds.total)
         report.fsyncMicroseconds = Int64((fsync * 1e6).rounded(.up))

@@ -62,7 +62,8 @@ final class SpaceObserver: Sendable {
 
     private func measure(_ directory: String) -> DiskReport {
         var disk = DiskReport.empty
-        (disk.directory, disk.holdsDatabase) = (directory, directory == directories.first)
+        disk.directory = directory
+        disk.holdsDatabase = directory == directories.first
         var space = statvfs()
         guard statvfs(directory, &space) == 0, space.f_blocks > 0 else { return disk }
         func bytes(_ blocks: Double) -> Int64 { Int64(min(blocks * Double(space.f_frsize), 1e18)) }

@@ -17,7 +17,8 @@ extension Supervisor {
         if let pod = ServiceManager.variable("POD_NAME") ?? ServiceManager.variable("HOSTNAME"),
             !namespace.isEmpty
         {
-            (found.pod, found.namespace) = (pod, namespace.filter { !$0.isWhitespace })
+            found.pod = pod
+            found.namespace = namespace.filter { !$0.isWhitespace }
         } else {
             // The kubelet mounts this file into every container, unless the pod chooses another path.
             found.isUnnamedPod = access("/dev/termination-log", F_OK) == 0

@@ -24,9 +24,10 @@ final class DirectoryCheck: Sendable {
     init(_ directory: DataDirectory, of identity: Identity, log: LogStore, status: PublishedStatus)
     {
         self.status = status
-        (self.identity, self.log, folder, logFolder) = (
-            identity, log, directory.path, directory.logPath
-        )
+        self.identity = identity
+        self.log = log
+        folder = directory.path
+        logFolder = directory.logPath
         openFiles = Self.openNames.map {
             ($0, FileIdentity(path: "\(directory.path)/\($0)"))
         }
@@ -169,7 +170,8 @@ final class DirectoryCheck: Sendable {
     }
 
     private static func errorText(_ path: String) -> String {
-        let (code, absolute) = (errno, Configuration.absolutePath(path))
+        let code = errno
+        let absolute = Configuration.absolutePath(path)
         let text = "\(absolute): \(String(cString: strerror(code))), for user \(geteuid())"
         // A folder may be shared, like /var/log, so only files get a command.
         guard code == EACCES, InputFile.isFile(path) else { return text }

@@ -27,7 +27,8 @@ struct RestartCheck: Sendable {
 
     /// - Parameter peers: returns the current members and links.
     func run(peers: () -> MemberObserver.PeerView) -> RestartReport {
-        let (view, settings) = (peers(), source?.next())
+        let view = peers()
+        let settings = source?.next()
         let next = settings?.configuration.map(completed) ?? running
         let own = view.members.first { $0.id == store.identity.member.rawValue }
         let listed = (own?.peerURLs ?? []).compactMap(EndpointURL.init(valid:))
@@ -57,9 +58,9 @@ struct RestartCheck: Sendable {
         }
         if given.peerTLS == source?.started.peerTLS { next.peerTLS = running.peerTLS }
         if given.autoTLS, given.certFile.isEmpty, running.isSelfSigned {
-            (next.certFile, next.keyFile, next.isSelfSigned) = (
-                running.certFile, running.keyFile, true
-            )
+            next.certFile = running.certFile
+            next.keyFile = running.keyFile
+            next.isSelfSigned = true
         }
         return next
     }

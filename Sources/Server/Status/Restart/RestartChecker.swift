@@ -41,7 +41,10 @@ final class RestartChecker: Sendable {
                 began = MonotonicClock.nanoseconds
                 var result = check.run { state.withLock { $0.peers } }
                 result.number = number
-                state.withLock { ($0.result, $0.runningSince) = (result, nil) }
+                state.withLock {
+                    $0.result = result
+                    $0.runningSince = nil
+                }
             }
         }
     }
@@ -58,7 +61,8 @@ final class RestartChecker: Sendable {
     var latest: RestartReport {
         state.withLock { state in
             var report = state.result
-            (report.run, report.begun) = (run, state.begun)
+            report.run = run
+            report.begun = state.begun
             if let since = state.runningSince,
                 MonotonicClock.nanoseconds - since > Self.overdueNanoseconds
             {
@@ -91,7 +95,8 @@ final class RestartChecker: Sendable {
             changed.wait(monitor, untilNanoseconds: due)
         }
         return state.withLock { state in
-            (state.isRequested, state.runningSince) = (false, MonotonicClock.nanoseconds)
+            state.isRequested = false
+            state.runningSince = MonotonicClock.nanoseconds
             state.begun += 1
             return state.begun
         }

@@ -83,10 +83,10 @@ struct SettingsChange {
         }
         // If both directions use one certificate and verify it, the outgoing trials also show that incoming ones work.
         var renamed = running.peerTLS
-        (renamed.certFile, renamed.keyFile) = (next.peerTLS.certFile, next.peerTLS.keyFile)
-        (renamed.trustedCAFile, renamed.crlFile) = (
-            next.peerTLS.trustedCAFile, next.peerTLS.crlFile
-        )
+        renamed.certFile = next.peerTLS.certFile
+        renamed.keyFile = next.peerTLS.keyFile
+        renamed.trustedCAFile = next.peerTLS.trustedCAFile
+        renamed.crlFile = next.peerTLS.crlFile
         guard renamed == next.peerTLS, renamed.clientCertFile.isEmpty,
             running.peerTLS.requiresCertificate
         else {

@@ -14,7 +14,8 @@ package struct StartCheck {
 
     /// - Parameter prepared: directories that the service manager creates, and gives to the member, before a start.
     package init(_ settings: Settings.Configuration, prepared: [String] = []) {
-        (self.settings, self.prepared) = (settings, prepared)
+        self.settings = settings
+        self.prepared = prepared
     }
 
     /// Whether the member has no data, and would neither get any from others nor wait for `martlet bootstrap`.
@@ -92,7 +93,8 @@ package struct StartCheck {
                 close(descriptor)
                 return nil
             }
-            let (code, folder) = (errno, DataDirectory.parent(of: path))
+            let code = errno
+            let folder = DataDirectory.parent(of: path)
             guard code == ENOENT else {
                 return "cannot write the log \(path): \(String(cString: strerror(code)))"
             }

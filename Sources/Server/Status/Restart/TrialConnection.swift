@@ -22,7 +22,8 @@ struct TrialConnection: Sendable {
 
     /// A request for the member list, padded with an unknown field so that it fills even a jumbo frame.
     private static let request: [UInt8] = {
-        var (writer, padding) = (ProtoWriter(), String(repeating: " ", count: 10_000))
+        var writer = ProtoWriter()
+        var padding = String(repeating: " ", count: 10_000)
         writer.field(1000, &padding)
         return writer.take()
     }()

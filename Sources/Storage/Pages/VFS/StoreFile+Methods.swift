@@ -112,7 +112,8 @@ extension StoreFile {
             }
             return failed.map { report($0) } ?? SQLITE_OK
         }
-        let (index, reader) = (pinned.index, slot)
+        let index = pinned.index
+        let reader = slot
         let failed = store._withUnsafeGuaranteedRef { store -> StorageError? in
             do throws(StorageError) {
                 try store.read(page, start, count, at: index, to: output, for: reader)
@@ -169,7 +170,8 @@ extension StoreFile {
         guard isPinned, count == PageLimits.pageBytes, page > 1, page <= pinned.pageCount else {
             return SQLITE_OK
         }
-        let (index, reader) = (pinned.index, slot)
+        let index = pinned.index
+        let reader = slot
         let failed = store._withUnsafeGuaranteedRef { store -> StorageError? in
             do throws(StorageError) {
                 result?.pointee = try store.frame(of: page, at: index, for: reader)?.bytes

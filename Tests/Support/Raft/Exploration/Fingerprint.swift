@@ -84,7 +84,8 @@ private protocol Container {
 
 extension Array: Container {
     fileprivate static func reader(_ fingerprinter: Fingerprinter) -> Fingerprinter.Reader {
-        let (read, stride) = (fingerprinter.reader(for: Element.self), MemoryLayout<Element>.stride)
+        let read = fingerprinter.reader(for: Element.self)
+        let stride = MemoryLayout<Element>.stride
         return { pointer, bytes in
             pointer.load(as: Self.self).withUnsafeBytes { elements in
                 bytes.append(number: UInt64(elements.count / stride))

@@ -16,9 +16,12 @@ final class Search {
     private(set) var depth = 0
 
     init(_ scenario: Scenario, within bounds: Bounds) {
-        (self.scenario, self.bounds, space) = (scenario, bounds, StateSpace(scenario))
+        self.scenario = scenario
+        self.bounds = bounds
+        space = StateSpace(scenario)
         let state = space.initialState(bounds)
-        (seen, frontier) = ([state], [(state, 0)])
+        seen = [state]
+        frontier = [(state, 0)]
     }
 
     var stateCount: Int { origins.count }

@@ -68,7 +68,9 @@ final class StateSpace {
         precondition(
             trace.cluster.members.allSatisfy { $0.configuration.electionJitterTicks == 1 },
             "\(scenario.name): the cluster needs the option timeout=TICKS")
-        (self.scenario, start, memberCount) = (scenario, trace, trace.cluster.members.count)
+        self.scenario = scenario
+        start = trace
+        memberCount = trace.cluster.members.count
         requestPositions = scenario.requests.map {
             trace.cluster.position(of: MemberID(UInt64($0.split(separator: " ")[1]) ?? 0))
         }
@@ -117,7 +119,8 @@ final class StateSpace {
             return nil
         }
         var next = state
-        (next.parts[position], next.checker) = (outcome.member, outcome.checker)
+        next.parts[position] = outcome.member
+        next.checker = outcome.checker
         switch event {
         case .receive(let message):
             if let index = next.parts.lastIndex(of: message) { next.parts.remove(at: index) }
@@ -169,7 +172,8 @@ final class StateSpace {
             trace.cluster.members[position].state = other.state
         }
         let position = position(of: step.event)
-        (trace.cluster.members[position], trace.cluster.network) = (members[step.member], [])
+        trace.cluster.members[position] = members[step.member]
+        trace.cluster.network = []
         trace.checker = checkers[state.checker]
         // Only a request can depend on another member, so other events need their fingerprints only once.
         var local = Step(event: step.event, member: step.member, context: nil)
@@ -187,7 +191,8 @@ final class StateSpace {
         let checker = checker(of: trace)
         outcome.checker =
             checker == checkers[state.checker] ? state.checker : checkers.number(of: checker)
-        (outcomes[local], outcomes[step]) = (outcome, outcome)
+        outcomes[local] = outcome
+        outcomes[step] = outcome
         return outcome
     }
 
