@@ -16,7 +16,7 @@ private let secret = "hidden-7f3a"
 private let image: [UInt8] = {
     do {
         let rig = try ReplicaRig.started()
-        var v2 = V2Command(.put, V2Path(.keys, "/a".utf8))
+        var v2 = V2Command(.put, path: V2Path(.keys, text: "/a".utf8))
         v2.value = Bytes(secret)
         for body in [
             ReplicaRequest.Body.put("/a/1", "one"), .put("/a/2", "{}"), .put("/a/1", "x\0\u{1b}"),

@@ -124,14 +124,14 @@ final class TreeClient: SimulatedClient {
         _ request: TreeHistory.Request, _ path: String, to router: RequestRouter,
         _ report: @escaping (Result<V2Response, RPCStatus>) -> Void
     ) {
-        let v2Path = V2Path(.keys, path.utf8)
+        let v2Path = V2Path(.keys, text: path.utf8)
         if case .read(let isLocal) = request {
             _ = router.readV2(
                 v2Path, need(v2Path), isRecursive: false, isLinearizable: !isLocal, by: client,
                 report)
             return
         }
-        var command = V2Command(.put, v2Path)
+        var command = V2Command(.put, path: v2Path)
         command.value = Bytes(Array((request.value ?? "").utf8))
         switch request {
         case .set(_, let timeToLive): command.timeToLive = timeToLive
@@ -176,7 +176,7 @@ final class TreeClient: SimulatedClient {
         }
         connect { [self] router in
             do throws(CallFailure) {
-                let v2Path = V2Path(.keys, path.utf8)
+                let v2Path = V2Path(.keys, text: path.utf8)
                 let refusal = try router.v2.begin(
                     V2WatchFilter(v2Path, isRecursive: isRecursive), Self.need(v2Path),
                     by: Self.client,

@@ -28,7 +28,8 @@ final class SnapshotTransfer {
         self.source = source
         self.target = target
         fetch = SnapshotFetch(
-            corruption, of: target.store.pages, target.store.log, disk: target.node.disk,
+            corruption: corruption, of: target.store.pages, log: target.store.log,
+            disk: target.node.disk,
             directory: MemberProcess.directoryPath, status: target.status.corruption,
             notify: target.add)
         fetch.indexMin = index
@@ -64,7 +65,8 @@ final class SnapshotTransfer {
     private func send(_ request: SnapshotFetchRequest) {
         let (kind, bytes) = request.frame
         let opened = sending { () throws(StorageError) in
-            try SnapshotFetchRequest(kind, bytes).map { (request) throws(StorageError) in
+            try SnapshotFetchRequest(kind: kind, bytes: bytes).map {
+                (request) throws(StorageError) in
                 try SnapshotResponder(to: request, from: source.store.pages)
             }
         }
@@ -98,7 +100,8 @@ final class SnapshotTransfer {
         guard !world.buggify.fires(.brokenTransfer) else { return fail() }
         let bytesMax = world.buggify.fires(.tinyPiece) ? 1 : Self.chunkBytes
         let sent = sending { () throws(StorageError) in try reply?.next(bytesMax: bytesMax) }
-        guard let (kind, bytes) = (sent ?? nil)?.frame, let chunk = TransferChunk(kind, bytes)
+        guard let (kind, bytes) = (sent ?? nil)?.frame,
+            let chunk = TransferChunk(kind: kind, bytes: bytes)
         else { return fail() }
         do throws(StorageError) {
             handle(try fetch.take(chunk))

@@ -48,7 +48,7 @@ package struct ConnectionFailure: Equatable, Sendable, CustomStringConvertible {
     package let fault: ConnectionFault
     package let description: String
 
-    package init(_ fault: ConnectionFault, _ description: String) {
+    package init(_ fault: ConnectionFault, description: String) {
         self.fault = fault
         self.description = description
     }

@@ -113,7 +113,7 @@ enum CheckCommand {
         of configuration: Configuration, _ member: LocalMember, errors: inout [String],
         warnings: inout [String]
     ) {
-        var service = ServiceCheck(member, configuration)
+        var service = ServiceCheck(member: member, configuration: configuration)
         let start = StartCheck(configuration, prepared: service?.prepared ?? [])
         let isRoot = geteuid() == 0
         // This comes before root's privileges are dropped, because a unit takes ownership of restored files.

@@ -22,7 +22,7 @@ struct CommandFlag: Sendable {
 
     init(
         _ name: String, short: String? = nil, default defaultText: String, isList: Bool = false,
-        implied: String? = nil, _ help: String
+        implied: String? = nil, help: String
     ) {
         impliedText = implied
         self.isList = isList
@@ -260,11 +260,14 @@ struct CommandFlags {
         [
             CommandFlag(
                 "bump-revision", default: "\(amount)",
-                "Amount to add to the revision, so that none is reused. For clients that cache revisions, "
+                help:
+                    "Amount to add to the revision, so that none is reused. For clients that cache revisions, "
                     + "such as Kubernetes, use \(RevisionBump.advisedAmount)."),
             CommandFlag(
                 "mark-compacted", default: "\(amount > 0)",
-                "Mark all revisions up to the new one as compacted, which makes clients relist."),
+                help:
+                    "Mark all revisions up to the new one as compacted, which makes clients relist."
+            ),
         ]
     }
 }
@@ -280,6 +283,7 @@ extension HistoryPoint {
 extension ArchiveCatalog {
     static let timelineFlag = CommandFlag(
         "timeline", default: "",
-        "Timeline or chain of the archive to use, as \"martlet backup list\" shows it. Defaults to the newest."
+        help:
+            "Timeline or chain of the archive to use, as \"martlet backup list\" shows it. Defaults to the newest."
     )
 }

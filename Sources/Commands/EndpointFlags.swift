@@ -18,19 +18,23 @@ struct EndpointFlags {
     static let all = [
         CommandFlag(
             "endpoints", default: "127.0.0.1:2379",
-            "Client URLs of members. Without it, a member that is configured on this machine is used."
+            help:
+                "Client URLs of members. Without it, a member that is configured on this machine is used."
         ),
         CommandFlag(
-            "cacert", default: "", "CA certificates for HTTPS. Defaults to the system's CAs."),
-        CommandFlag("cert", short: "c", default: "", "TLS client certificate."),
-        CommandFlag("key", short: "k", default: "", "Private key of the client certificate."),
+            "cacert", default: "", help: "CA certificates for HTTPS. Defaults to the system's CAs."),
+        CommandFlag("cert", short: "c", default: "", help: "TLS client certificate."),
+        CommandFlag("key", short: "k", default: "", help: "Private key of the client certificate."),
         CommandFlag(
             "insecure-skip-tls-verify", default: "false",
-            "Skip verification of the server's certificate. Allows man-in-the-middle attacks."),
+            help: "Skip verification of the server's certificate. Allows man-in-the-middle attacks."
+        ),
         CommandFlag(
             "user", default: "",
-            "NAME:PASSWORD, or NAME with --password. A terminal prompts for a missing password."),
-        CommandFlag("password", default: "", "Password for --user."),
+            help:
+                "NAME:PASSWORD, or NAME with --password. A terminal prompts for a missing password."
+        ),
+        CommandFlag("password", default: "", help: "Password for --user."),
     ]
 
     /// The given endpoints, or else the local member's client URL.

@@ -25,7 +25,7 @@ enum MembersCommand {
     ]
 
     static func wait(_ text: String) -> CommandFlag {
-        CommandFlag("wait", default: text, "How long to keep retrying.")
+        CommandFlag("wait", default: text, help: "How long to keep retrying.")
     }
 
     // MARK: bootstrap
@@ -46,7 +46,8 @@ enum MembersCommand {
             flags: [
                 CommandFlag(
                     "members", default: "",
-                    "HOST[:PORT] or peer URL of each initial member, once each. Defaults to --martlet-members."
+                    help:
+                        "HOST[:PORT] or peer URL of each initial member, once each. Defaults to --martlet-members."
                 ),
                 wait("5m"),
             ], shared: shared),
@@ -124,7 +125,8 @@ enum MembersCommand {
             flags: [
                 CommandFlag(
                     "if-beyond", default: "false",
-                    "Leave only if this member is outside the desired cluster size. Required."),
+                    help: "Leave only if this member is outside the desired cluster size. Required."
+                ),
                 wait("1m"),
             ], shared: shared),
         run: leaveCluster)

@@ -7,7 +7,7 @@ internal import Offline
 /// Human-readable text, or one JSON document.
 struct OutputFormat: Sendable {
     static let flag = CommandFlag(
-        "format", short: "f", default: "table", "Output format: table or json.")
+        "format", short: "f", default: "table", help: "Output format: table or json.")
     static let text = OutputFormat(isJSON: false)
 
     let isJSON: Bool

@@ -11,7 +11,7 @@ extension ConnectionFailure {
         let fault =
             faultName.isEmpty
             ? Self.fault(ofOlderRelease: text) : ConnectionFault(rawValue: faultName)
-        self.init(fault ?? .other, text)
+        self.init(fault ?? .other, description: text)
     }
 
     private static let olderPhrases: [(phrase: String, fault: ConnectionFault)] = [

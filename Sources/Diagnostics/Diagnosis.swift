@@ -81,7 +81,7 @@ package struct Finding {
     /// When the condition began, in seconds since 1970; nil if no event says so.
     package var since: Int64?
 
-    init(_ kind: Kind, _ impact: Impact, _ summary: String, evidence: [String], fix: String) {
+    init(_ kind: Kind, impact: Impact, summary: String, evidence: [String], fix: String) {
         self.kind = kind
         self.impact = impact
         self.summary = summary

@@ -24,7 +24,7 @@ extension Survey {
         let writer = progress.writer == 0 ? nil : name(of: progress.writer)
         let supervisor = members.first { $0.row.id == progress.writer }?.supervisor ?? .empty
         return Finding(
-            .noBackups, .risk, "The archive lacks the changes of the last \(lag).",
+            .noBackups, impact: .risk, summary: "The archive lacks the changes of the last \(lag).",
             evidence: [
                 writer.map { "\($0) is its writer." }
                     ?? "No member writes it, and \(leader?.name ?? "no member") leads.",
@@ -45,7 +45,8 @@ extension Survey {
             return nil
         }
         return Finding(
-            .archive, .risk, "Another cluster, or a copy of this one, has written to the archive.",
+            .archive, impact: .risk,
+            summary: "Another cluster, or a copy of this one, has written to the archive.",
             evidence: [
                 "This cluster writes the chain \(progress.chain). A restore refuses without --timeline."
             ],
@@ -59,7 +60,8 @@ extension Survey {
         let names = reporting.filter { $0.report.has(.lacksArchiveFlags) }.map(\.name)
         guard !names.isEmpty else { return nil }
         return Finding(
-            .archive, .risk, "Nothing is archived while a member without the backup flags leads.",
+            .archive, impact: .risk,
+            summary: "Nothing is archived while a member without the backup flags leads.",
             evidence: names.map { "\($0) lacks --martlet-backup-continuous." },
             fix:
                 "Give all members the same backup flags. If the archive is no longer wanted, run "

@@ -21,7 +21,8 @@ extension Survey {
         return findings
             + strayFailures.map {
                 Finding(
-                    .clientURL, .risk, "An endpoint cannot be used.", evidence: [$0.description],
+                    .clientURL, impact: .risk, summary: "An endpoint cannot be used.",
+                    evidence: [$0.description],
                     fix: $0.fault.adviceForClient)
             }
     }
@@ -32,7 +33,7 @@ extension Survey {
             faults.first { $0 == .clock } ?? faults.first(where: \.isListening) ?? faults.first
             ?? .other
         return Finding(
-            .unreachable, .critical, "No member could be asked.",
+            .unreachable, impact: .critical, summary: "No member could be asked.",
             evidence: strayFailures.prefix(fault == .localFile ? 1 : .max).map(\.description),
             fix: fault.adviceForClient)
     }
@@ -55,7 +56,8 @@ extension Survey {
         }
         guard foreign.isEmpty, rejected.isEmpty else {
             return Finding(
-                .quorumLost, .critical, "These members have no quorum, so writes to them fail.",
+                .quorumLost, impact: .critical,
+                summary: "These members have no quorum, so writes to them fail.",
                 evidence: evidence,
                 fix:
                     "Others are running in another cluster, which may be the one to keep, so do not run \"martlet "
@@ -82,7 +84,8 @@ extension Survey {
             )
         }
         return Finding(
-            .quorumLost, .critical, "The quorum is lost, so writes fail.", evidence: evidence,
+            .quorumLost, impact: .critical, summary: "The quorum is lost, so writes fail.",
+            evidence: evidence,
             fix:
                 "Bring back \(missing.joined(separator: " or ")) on its own data. Only if a majority is permanently "
                 + "lost, stop \(best) and run \"martlet recover --data-dir=\(directory)\" on it: see \"Quorum loss\" "
@@ -98,17 +101,20 @@ extension Survey {
         else {
             if lacksCommits {
                 return Finding(
-                    .quorumLost, .critical, "Too few voters persist writes, so writes fail.",
+                    .quorumLost, impact: .critical,
+                    summary: "Too few voters persist writes, so writes fail.",
                     evidence: evidence, fix: enough + "Resolve the other findings.")
             }
             return Finding(
-                .quorumLost, .critical, "There is no leader, so writes fail.", evidence: evidence,
+                .quorumLost, impact: .critical, summary: "There is no leader, so writes fail.",
+                evidence: evidence,
                 fix: enough
                     + "Repair what keeps them from connecting to each other. If there is no other finding, an "
                     + "election may be under way.")
         }
         return Finding(
-            .quorumLost, .critical, "Writes fail until \(awaited.name) has installed a snapshot.",
+            .quorumLost, impact: .critical,
+            summary: "Writes fail until \(awaited.name) has installed a snapshot.",
             evidence: evidence,
             fix: enough
                 + (spaceAdvice(for: awaited)
@@ -130,8 +136,8 @@ extension Survey {
                 + ", at revision \(report.revision)."
         }
         return Finding(
-            .differentClusters, .critical,
-            isSplit
+            .differentClusters, impact: .critical,
+            summary: isSplit
                 ? "Split brain: the cluster was bootstrapped twice, and members serve different data."
                 : "The endpoints belong to different clusters, so clients may see different data.",
             evidence: evidence,
@@ -174,8 +180,10 @@ extension Survey {
         let (label, fault, evidence) = outage(of: member)
         guard !member.row.clientURLs.isEmpty || fault.isListening else {
             return Finding(
-                .memberDown, .degradation,
-                "Member \(member.name) at \(member.row.peerURLs.joined(separator: ", ")) was added, but never started.",
+                .memberDown, impact: .degradation,
+                summary:
+                    "Member \(member.name) at \(member.row.peerURLs.joined(separator: ", ")) was "
+                    + "added, but never started.",
                 evidence: evidence,
                 fix:
                     "Start it at that URL, or remove it with \"etcdctl member remove \(member.row.id.idText)\"."
@@ -188,8 +196,9 @@ extension Survey {
             "A learner with the same name runs at another peer URL. If it replaces this member, run "
             + "\"etcdctl member remove \(member.row.id.idText)\". Otherwise: "
         return Finding(
-            .memberDown, .degradation,
-            "\(member.name) \(fault.isListening ? "cannot take part" : "is down or unreachable"): \(label).",
+            .memberDown, impact: .degradation,
+            summary:
+                "\(member.name) \(fault.isListening ? "cannot take part" : "is down or unreachable"): \(label).",
             evidence: evidence + voteOutlook(of: member),
             fix: (hasSuccessor && tolerance >= 0 ? removal : "") + fault.advice(forPeer: member))
     }
@@ -199,7 +208,7 @@ extension Survey {
         guard let report = member.report else { return nil }
         guard !report.has(.hung), report.state != .hung else {
             return Finding(
-                .hung, .degradation, "A thread of \(member.name) is stuck.",
+                .hung, impact: .degradation, summary: "A thread of \(member.name) is stuck.",
                 evidence: [
                     "It responds to this request, but its replica, a client loop or a disk reader does not."
                 ],
@@ -220,7 +229,8 @@ extension Survey {
             evidence.append("Its disk has no space for the snapshot that it needs.")
         }
         return Finding(
-            .lagging, .degradation, "\(member.name) is lagging.", evidence: evidence,
+            .lagging, impact: .degradation, summary: "\(member.name) is lagging.",
+            evidence: evidence,
             fix: spaceAdvice(for: member)
                 ?? "Run \"martlet status\" again to see whether the lag shrinks. If not, resolve the other findings, "
                 + "or check its disk, its link to the leader (firewalls, MTU), and \(logs(of: [member]))."
@@ -233,8 +243,8 @@ extension Survey {
         }
         let fault = failure.fault
         return Finding(
-            .clientURL, .risk,
-            "\(member.name) is running, but its client URL cannot be used from here.",
+            .clientURL, impact: .risk,
+            summary: "\(member.name) is running, but its client URL cannot be used from here.",
             evidence: [failure.description],
             fix: fault.isCertificate || [.login, .clock].contains(fault)
                 ? fault.adviceForClient

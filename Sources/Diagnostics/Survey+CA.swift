@@ -18,20 +18,23 @@ extension Survey {
     private func caMember(_ name: String, _ report: MemberReport) -> Finding? {
         guard let ca = report.ca else {
             return Finding(
-                .caMember, .risk, "\(name) does not renew its certificate, unlike other members.",
+                .caMember, impact: .risk,
+                summary: "\(name) does not renew its certificate, unlike other members.",
                 evidence: ["It lacks --martlet-ca-dir, or runs a release before 0.11.0."],
                 fix: "On \(name), run \"martlet ca adopt\".")
         }
         guard !ca.failure.isEmpty else { return nil }
         return Finding(
-            .caMember, .risk, "\(name) cannot maintain its certificates.", evidence: [ca.failure],
+            .caMember, impact: .risk, summary: "\(name) cannot maintain its certificates.",
+            evidence: [ca.failure],
             fix: "Remove the cause; the member tries again every few seconds.")
     }
 
     private func exposure(_ ca: CAReport) -> Finding? {
         guard !ca.exposedTo.isEmpty else { return nil }
         return Finding(
-            .caExposed, .risk, "A host that is not a member has had the key of the cluster's CA.",
+            .caExposed, impact: .risk,
+            summary: "A host that is not a member has had the key of the cluster's CA.",
             evidence: ca.exposedTo.map {
                 "Whoever has the disk that \($0) had can forge certificates."
             },
@@ -44,8 +47,8 @@ extension Survey {
         guard ca.phase != .steady else { return nil }
         let awaitsClients = ca.phase == .awaitingClients
         return Finding(
-            .caRotation, .risk,
-            "The rotation of the CA is not finished, so the old CA is still trusted.",
+            .caRotation, impact: .risk,
+            summary: "The rotation of the CA is not finished, so the old CA is still trusted.",
             evidence: [
                 "It waits for "
                     + (awaitsClients ? "your confirmation" : ca.awaited.joined(separator: ", "))

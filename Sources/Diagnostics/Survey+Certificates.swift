@@ -43,8 +43,8 @@ extension Survey {
             : "Run \"martlet cert renew NAME --dir DIR\" on the output of \"martlet init\", or use your own CA, and "
                 + "give the client its files."
         return Finding(
-            .clientCertificate, .risk,
-            due[0].client.isRefused
+            .clientCertificate, impact: .risk,
+            summary: due[0].client.isRefused
                 ? "Clients are refused, because their certificates have expired."
                 : "The certificates of clients expire soon.", evidence: evidence,
             fix: remedy + " Then restart the client, if it does not reconnect with the new one.")
@@ -58,8 +58,8 @@ extension Survey {
         let evidence = report.certificates.compactMap(\.hostMismatchText)
         guard !evidence.isEmpty else { return nil }
         return Finding(
-            .certificateAddress, .degradation,
-            "A certificate of \(name) is not valid for its address.",
+            .certificateAddress, impact: .degradation,
+            summary: "A certificate of \(name) is not valid for its address.",
             evidence: evidence,
             fix: "Check that \(name) has its own files, and advertises its own address. "
                 + renewal)
@@ -68,8 +68,9 @@ extension Survey {
     private func file(of name: String, _ report: MemberReport) -> Finding? {
         guard !report.fileError.isEmpty else { return nil }
         return Finding(
-            .certificateFile, .degradation,
-            "\(name) cannot load its certificate files. It uses the previous ones, but would fail to restart.",
+            .certificateFile, impact: .degradation,
+            summary:
+                "\(name) cannot load its certificate files. It uses the previous ones, but would fail to restart.",
             evidence: [report.fileError],
             fix:
                 "Repair the file or its permissions on \(name), and verify that with \"martlet check\"."
@@ -83,8 +84,8 @@ extension Survey {
         guard !evidence.isEmpty, !strayFailures.contains(where: { $0.fault == .clock })
         else { return nil }
         return Finding(
-            .certificateExpiry, .risk,
-            "The certificate of this command "
+            .certificateExpiry, impact: .risk,
+            summary: "The certificate of this command "
                 + (ownCertificates.allSatisfy { $0.isValid(at: now) }
                     ? "expires soon." : "is not valid now."),
             evidence: evidence, fix: renewal)
@@ -104,8 +105,8 @@ extension Survey {
         guard !due.isEmpty else { return nil }
         let isValid = due.allSatisfy(\.isValid)
         return Finding(
-            .certificateExpiry, isValid ? .risk : .critical,
-            isValid
+            .certificateExpiry, impact: isValid ? .risk : .critical,
+            summary: isValid
                 ? "Certificates expire soon."
                 : "Certificates have expired or are not valid yet, so new connections fail.",
             evidence: due.map(\.text), fix: renewal)

@@ -30,8 +30,8 @@ extension Survey {
         guard let successor = reporting.compactMap(\.report.config?.successor).max(), successor != 0
         else { return nil }
         return Finding(
-            .replaced, .critical,
-            "This cluster was declared lost, and a restored one has replaced it.",
+            .replaced, impact: .critical,
+            summary: "This cluster was declared lost, and a restored one has replaced it.",
             evidence: [
                 "Its backups have the successor's timeline \(successor.idText). Writes to this cluster do not reach it."
             ],
@@ -44,7 +44,8 @@ extension Survey {
         let failures = configs.filter { !$0.config.failure.isEmpty }
         guard !failures.isEmpty else { return nil }
         return Finding(
-            .noBackups, .risk, "A member cannot write backups as they are configured.",
+            .noBackups, impact: .risk,
+            summary: "A member cannot write backups as they are configured.",
             evidence: failures.map { "\($0.name): \($0.config.failure)." },
             fix: "See \"A member cannot write backups\" in Troubleshooting.md.")
     }
@@ -55,7 +56,8 @@ extension Survey {
         else { return nil }
         let off = "If it needs none, as after a test restore, run \"martlet backup off\"."
         return Finding(
-            .archive, .risk, "This cluster was restored, and its backups have not been resumed.",
+            .archive, impact: .risk,
+            summary: "This cluster was restored, and its backups have not been resumed.",
             evidence: [
                 config.hasInheritedSettings
                     ? "It has the original's backup settings, which are inactive."
@@ -75,8 +77,8 @@ extension Survey {
         guard !older.isEmpty, encrypts || configs.contains(where: \.config.hasClusterSettings)
         else { return nil }
         return Finding(
-            .mixedSettings, .risk,
-            encrypts
+            .mixedSettings, impact: .risk,
+            summary: encrypts
                 ? "A member cannot encrypt backups, and writes plain ones when it leads."
                 : "A member ignores the cluster settings, and follows its flags.",
             evidence: older.map { "\($0.name) runs \($0.report.release)." },

@@ -45,8 +45,8 @@ extension Survey {
             // A member of 0.11.0 stays closed for a while after a relapse.
             let cause = report.state.flatMap { $0.serves ? nil : $0.text }
             return Finding(
-                .turnsClientsAway, .degradation,
-                "\(name) turns clients away, so that they use other members.",
+                .turnsClientsAway, impact: .degradation,
+                summary: "\(name) turns clients away, so that they use other members.",
                 evidence: ["It \(cause ?? "has recovered, but failed repeatedly before")."],
                 fix:
                     "Resolve the other findings; it then takes clients again automatically. Give clients the "

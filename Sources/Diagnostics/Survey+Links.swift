@@ -23,7 +23,8 @@ extension Survey {
         let command =
             "\"etcdctl member update \(member.row.id.idText) --peer-urls=\(new.shellWord)\""
         return Finding(
-            .peerURL, .degradation, "\(member.name) runs at a peer URL that the member list lacks.",
+            .peerURL, impact: .degradation,
+            summary: "\(member.name) runs at a peer URL that the member list lacks.",
             evidence: ["It advertises \(new), but the others connect to \(listed)."],
             fix: (tolerance < 0
                 ? "Start it at \(listed) again to restore the quorum. Before you move it, run "
@@ -80,8 +81,9 @@ extension Survey {
         if let refused = broken.first(where: \.fault.isListening) {
             let fault = refused.fault
             return Finding(
-                .peerRejected, .degradation,
-                "\(refused.from) reaches \(refused.to.name), but cannot use the connection: \(fault.label).",
+                .peerRejected, impact: .degradation,
+                summary:
+                    "\(refused.from) reaches \(refused.to.name), but cannot use the connection: \(fault.label).",
                 evidence: evidence, fix: fault.advice(forRunningPeer: refused.to))
         }
         var summary =
@@ -106,7 +108,7 @@ extension Survey {
         }
         let cause = stalled ?? first
         return Finding(
-            .partition, .degradation, summary, evidence: evidence,
+            .partition, impact: .degradation, summary: summary, evidence: evidence,
             fix: cause.fault.advice(forRunningPeer: cause.to))
     }
 }

@@ -19,7 +19,8 @@ extension Survey {
         }
         guard !evidence.isEmpty else { return nil }
         return Finding(
-            .clone, .risk, "Two processes claimed to be \(member.name) in the last minute.",
+            .clone, impact: .risk,
+            summary: "Two processes claimed to be \(member.name) in the last minute.",
             evidence: evidence,
             fix:
                 "One runs on a copy of the data directory, or on a cloned machine. The other members log its source "
@@ -37,8 +38,8 @@ extension Survey {
             report.uptimeSeconds < 300
             && report.links.allSatisfy { $0.disconnects < Self.disconnectsMax }
         return Finding(
-            .flapping, .risk,
-            hasRestarted
+            .flapping, impact: .risk,
+            summary: hasRestarted
                 ? "\(member.name) keeps restarting."
                 : "The connections of \(member.name) keep breaking.",
             evidence: broken.map {
@@ -59,8 +60,8 @@ extension Survey {
                     !members.allSatisfy({ $0.row.clientURLs.contains(url) })
                 else { return nil }
                 return Finding(
-                    .clientURL, .degradation,
-                    "\(member.name) and \(other.name) advertise the same client URL.",
+                    .clientURL, impact: .degradation,
+                    summary: "\(member.name) and \(other.name) advertise the same client URL.",
                     evidence: [url],
                     fix: "Correct --advertise-client-urls on one of them, and restart it.")
             }
@@ -74,7 +75,8 @@ extension Survey {
         let ready = spares
         guard (voters.count + ready.count - 1) / 2 > (voters.count - 1) / 2 else { return nil }
         return Finding(
-            .learner, .risk, "The cluster would tolerate more failures if its learners voted.",
+            .learner, impact: .risk,
+            summary: "The cluster would tolerate more failures if its learners voted.",
             evidence: ready.map { "\($0.name) has caught up, but is a learner." },
             fix: "Run "
                 + ready.map { "\"etcdctl member promote \($0.row.id.idText)\"" }.joined(

@@ -14,7 +14,8 @@ extension Survey {
         }
         guard !evidence.isEmpty else { return nil }
         return Finding(
-            .memoryLimit, .critical, "A batch is too large for the quorum, so writes fail.",
+            .memoryLimit, impact: .critical,
+            summary: "A batch is too large for the quorum, so writes fail.",
             evidence: evidence,
             fix: "Start any member that is down, or restart these with a higher memory limit.")
     }
@@ -41,7 +42,8 @@ extension Survey {
         let exceeded = lacksMemory ? "the memory budget" : "a limit"
         let remedy = lacksMemory ? "raise the memory limit of all members" : "fewer"
         return Finding(
-            .memoryShortage, .risk, "Clients have asked for more than \(exceeded) allows.",
+            .memoryShortage, impact: .risk,
+            summary: "Clients have asked for more than \(exceeded) allows.",
             evidence: evidence,
             fix:
                 "Find the clients by the words \"memory budget\" in \(logs). Make their requests smaller, or "
@@ -67,7 +69,7 @@ extension Survey {
         }
         guard !evidence.isEmpty else { return nil }
         return Finding(
-            .memoryLimit, .risk, "The memory limit is too small for the database.",
+            .memoryLimit, impact: .risk, summary: "The memory limit is too small for the database.",
             evidence: evidence,
             fix:
                 "Raise the limit of the container, MemoryMax= or --martlet-memory-limit, and restart one member at a "

@@ -27,7 +27,8 @@ extension Survey {
                 !membersWithFailingBackups.contains(where: { $0.row.id == report.id })
             else { return nil }
             return Finding(
-                .loggedError, .risk, "\(member.name) logged an error in the last minute.",
+                .loggedError, impact: .risk,
+                summary: "\(member.name) logged an error in the last minute.",
                 evidence: [report.recentError],
                 fix:
                     "Read the details in \(logs(of: [member], options: "-p err -e")), and look the message up in "
@@ -50,8 +51,8 @@ extension Survey {
         let former = members.filter { member in recent.contains { $0.former == member.row.id } }
         let failed = former.isEmpty ? members : former
         return Finding(
-            .leaderChanges, .risk,
-            "The leader failed \(recent.count) times in the last 15 minutes.",
+            .leaderChanges, impact: .risk,
+            summary: "The leader failed \(recent.count) times in the last 15 minutes.",
             evidence: recent.prefix(5).map {
                 "\(Units.time(seconds: $0.time / 1000)): \($0.causeText(in: self))"
             },
@@ -79,7 +80,8 @@ extension Survey {
         }
         guard !slow.isEmpty || !stalled.isEmpty else { return nil }
         return Finding(
-            .slowNetwork, .degradation, "Messages between members are delayed or lost.",
+            .slowNetwork, impact: .degradation,
+            summary: "Messages between members are delayed or lost.",
             evidence: stalled + slow,
             fix:
                 "Check the network with \"ping -M do -s 1472\", which also tests the MTU, then firewalls, and the "
@@ -97,7 +99,7 @@ extension Survey {
             : ("limit of open files", "LimitNOFILE= in the systemd unit")
         return names(where: .atConnectionLimit).map {
             Finding(
-                .connectionLimit, .degradation, "Client connections are refused.",
+                .connectionLimit, impact: .degradation, summary: "Client connections are refused.",
                 evidence: ["\($0) reached the \(limit) in the last minute."],
                 fix: "Find clients that leak connections with \"ss -tn\", or raise \(setting).")
         }
@@ -114,7 +116,7 @@ extension Survey {
             return nil
         }
         return Finding(
-            .busyClient, .risk, "One client causes most of the load.",
+            .busyClient, impact: .risk, summary: "One client causes most of the load.",
             evidence: [
                 "It sends \(Units.number(rate)) requests per second, \(Units.percent(rate / max(rate, total))) of all."
             ],
@@ -132,7 +134,7 @@ extension Survey {
         }
         guard Set(releases.map(\.release)).count > 1 else { return nil }
         return Finding(
-            .mixedReleases, .risk, "The members run different releases.",
+            .mixedReleases, impact: .risk, summary: "The members run different releases.",
             evidence: releases.map { "\($0.name) runs \($0.release)." },
             fix:
                 "Finish the upgrade: install the new release and restart one member at a time, the leader last. See "
@@ -155,8 +157,8 @@ extension Survey {
             } + differingValues
         guard !evidence.isEmpty else { return nil }
         return Finding(
-            .mixedSettings, .risk,
-            "Settings differ, so the cluster's behavior depends on which member leads.",
+            .mixedSettings, impact: .risk,
+            summary: "Settings differ, so the cluster's behavior depends on which member leads.",
             evidence: evidence,
             fix:
                 "Set the quota, the history retention and the backups once, with \"martlet config set\". Give all "
@@ -170,7 +172,7 @@ extension Survey {
         }
         return names(where: .skipsFsync).map {
             Finding(
-                .noFsync, .risk, "A host crash can lose acknowledged writes.",
+                .noFsync, impact: .risk, summary: "A host crash can lose acknowledged writes.",
                 evidence: ["--unsafe-no-fsync is set on \($0)."],
                 fix: "Remove that flag, and \(restarts.joined(separator: ", then ")).")
         }
@@ -185,15 +187,16 @@ extension Survey {
         }
         guard !evidence.isEmpty else { return nil }
         return Finding(
-            .clockSkew, .risk,
-            "Clocks differ, which affects certificates, tokens and logs, but not consensus.",
+            .clockSkew, impact: .risk,
+            summary:
+                "Clocks differ, which affects certificates, tokens and logs, but not consensus.",
             evidence: evidence, fix: "Run \"timedatectl set-ntp true\" on these hosts.")
     }
 
     private var desiredSize: Finding? {
         guard let size = newest?.desiredSize, size > 0, size != members.count else { return nil }
         return Finding(
-            .desiredSize, .risk, "The cluster does not have its desired size.",
+            .desiredSize, impact: .risk, summary: "The cluster does not have its desired size.",
             evidence: [
                 "It has \(Units.count(members.count, "member")), and the desired size is \(size)."
             ],

@@ -27,7 +27,7 @@ extension Survey {
             ? ("The quota rules", "quotas by prefix")
             : ("Quota rules with --current-bytes or --soft-bytes", "these limits")
         return Finding(
-            .prefixQuota, .risk, "\(rules) are not enforced.",
+            .prefixQuota, impact: .risk, summary: "\(rules) are not enforced.",
             evidence: ["The leader, \(leader.name), runs a release without \(missing)."],
             fix: "Upgrade all members.")
     }
@@ -52,8 +52,8 @@ extension Survey {
             ? "compact the history, delete keys that are not needed, and compact again"
             : "delete keys that are not needed"
         return Finding(
-            .prefixQuota, .risk,
-            refusals.isEmpty
+            .prefixQuota, impact: .risk,
+            summary: refusals.isEmpty
                 ? "The prefix \(first.prefix) is near or above its quota."
                 : "Writes to the prefix \(first.prefix) are refused by its quota.",
             evidence: Array(evidence.prefix(Self.listedPrefixesMax)),

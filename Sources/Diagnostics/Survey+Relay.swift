@@ -68,8 +68,9 @@ extension Survey {
             "Delete keys and compact through the standby, and then run \"etcdctl defrag\" on the source's members"
         guard sourceAlarms.isEmpty else {
             return Finding(
-                .sourceAlarm, .critical,
-                "The source has a \(sourceAlarms.joined(separator: " and a ")) alarm, so forwarded writes fail.",
+                .sourceAlarm, impact: .critical,
+                summary:
+                    "The source has a \(sourceAlarms.joined(separator: " and a ")) alarm, so forwarded writes fail.",
                 evidence: evidence,
                 fix: (sourceAlarms.contains(AlarmType.corrupt.name)
                     ? "Replace the source's corrupt member" : advice)
@@ -79,7 +80,8 @@ extension Survey {
             Double(sourceBytes) >= Self.quotaShareMax * Double(report.sourceQuotaBytes)
         else { return nil }
         return Finding(
-            .sourceQuota, .risk, "The source is close to its quota.", evidence: evidence,
+            .sourceQuota, impact: .risk, summary: "The source is close to its quota.",
+            evidence: evidence,
             fix: "\(advice), or raise their --quota-backend-bytes.")
     }
 
@@ -87,8 +89,9 @@ extension Survey {
         guard let rollback = (leader?.report ?? newest)?.standby?.record.rollback, rollback.isActive
         else { return nil }
         return Finding(
-            .rollback, .risk,
-            "A rollback to etcd is in progress, and keeps the history after revision \(rollback.keptAfter).",
+            .rollback, impact: .risk,
+            summary:
+                "A rollback to etcd is in progress, and keeps the history after revision \(rollback.keptAfter).",
             evidence: rollback.isVerified
                 ? ["etcd has that revision, and gets the later ones."]
                 : [rollback.reason].filter { !$0.isEmpty },
@@ -108,8 +111,8 @@ extension Survey {
         }
         guard !evidence.isEmpty else { return nil }
         return Finding(
-            .forwarding, evidence.count < reporting.count ? .degradation : .critical,
-            "Writes through the standby fail.", evidence: evidence,
+            .forwarding, impact: evidence.count < reporting.count ? .degradation : .critical,
+            summary: "Writes through the standby fail.", evidence: evidence,
             fix:
                 "Correct the cause. If the source serves, you can point the standby's clients at it."
         )

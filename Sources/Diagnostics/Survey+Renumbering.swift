@@ -36,8 +36,9 @@ extension Survey {
                 + "acknowledged write. Then let the others rejoin: \(runbook)"
             : "run \"martlet status --endpoints=URLS\" with the new client URLs of all members: \(runbook)"
         return Finding(
-            .quorumLost, .critical,
-            "There is no quorum, and \(found.count == 1 ? "\(best.name) has" : "the members have") moved to peer "
+            .quorumLost, impact: .critical,
+            summary:
+                "There is no quorum, and \(found.count == 1 ? "\(best.name) has" : "the members have") moved to peer "
                 + "URLs that the member list lacks.", evidence: evidence,
             fix: "If the old addresses still exist, start the members there. Otherwise \(remedy)")
     }

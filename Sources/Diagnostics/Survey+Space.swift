@@ -63,7 +63,8 @@ extension Survey {
             evidence.append("The database takes \(Units.size(report.databaseBytes)) of it.")
         }
         return Finding(
-            .diskFilling, .risk, "The disk of \(name) is running out of space.", evidence: evidence,
+            .diskFilling, impact: .risk, summary: "The disk of \(name) is running out of space.",
+            evidence: evidence,
             fix:
                 "Find the file system with \"df -h \(disk.directory.shellWord)\" on \(name), and free space or "
                 + "enlarge it: see \"Disk full\" in Troubleshooting.md.")

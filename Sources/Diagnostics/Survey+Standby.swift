@@ -94,8 +94,8 @@ extension Survey {
             !report.record.phase.isReadOnly
         else { return nil }
         return Finding(
-            .standbyPromoted, .critical,
-            "This cluster accepts writes, and so does its promoted standby (split brain).",
+            .standbyPromoted, impact: .critical,
+            summary: "This cluster accepts writes, and so does its promoted standby (split brain).",
             evidence: ["The cluster in --martlet-standby-of was promoted."],
             fix:
                 "Run \"martlet demote\" on the site that clients should not use, and then \"martlet resync\"."
@@ -109,8 +109,8 @@ extension Survey {
         switch record.phase {
         case .copying:
             return Finding(
-                .standbyLag, .critical,
-                "The standby has not finished copying its source, and serves no keys.",
+                .standbyLag, impact: .critical,
+                summary: "The standby has not finished copying its source, and serves no keys.",
                 evidence: failure,
                 fix: failure.isEmpty
                     ? "Wait for the copy."
@@ -119,15 +119,17 @@ extension Survey {
         where report.lagMilliseconds > Self.standbyLagMillisecondsMax || !failure.isEmpty
             || !report.isConfigured:
             return Finding(
-                .standbyLag, .degradation, "The standby may lack recent changes of its source.",
+                .standbyLag, impact: .degradation,
+                summary: "The standby may lack recent changes of its source.",
                 evidence: failure,
                 fix:
                     "Correct the cause; if the source compacts those changes first, the history gets a gap. If "
                     + "the source is permanently lost, run \"martlet promote --force\".")
         case .stopped:
             return Finding(
-                .standbyStopped, .critical,
-                "The standby has stopped following its source, and keeps its data of revision \(member.revision).",
+                .standbyStopped, impact: .critical,
+                summary:
+                    "The standby has stopped following its source, and keeps its data of revision \(member.revision).",
                 evidence: [record.stopReason],
                 fix:
                     "If the source has lost data, revert it with \"martlet undo PREFIX --to=\(member.revision) "
@@ -136,7 +138,7 @@ extension Survey {
             )
         case .demoted:
             return Finding(
-                .demoted, .critical, "The cluster is demoted, and refuses writes.",
+                .demoted, impact: .critical, summary: "The cluster is demoted, and refuses writes.",
                 evidence: failure,
                 fix:
                     "Promote its standby, and name that in --martlet-standby-of here. If no standby was promoted, "
@@ -144,8 +146,8 @@ extension Survey {
                     + "\"martlet resync\" here, and follow its advice.")
         case .promoted where record.strayRevision > 0:
             return Finding(
-                .formerSourceWritten, .critical,
-                "The former source has writes that this cluster lacks (split brain).",
+                .formerSourceWritten, impact: .critical,
+                summary: "The former source has writes that this cluster lacks (split brain).",
                 evidence: [
                     "This cluster was promoted at revision \(record.promotedRevision), and a client wrote revision "
                         + "\(record.strayRevision) to \(record.source)."
@@ -167,8 +169,8 @@ extension Survey {
                 })
             else { return nil }
             return Finding(
-                .standbyFlags, .risk,
-                "This cluster is not a standby: it follows no source, and accepts writes.",
+                .standbyFlags, impact: .risk,
+                summary: "This cluster is not a standby: it follows no source, and accepts writes.",
                 evidence: configured.map { "\($0.name) has --martlet-standby-of." },
                 fix:
                     "Before a switch between sites, this is expected until \"martlet demote\". Otherwise remove the "
@@ -177,8 +179,9 @@ extension Survey {
         let lacking = reporting.filter { $0.report.standby?.isConfigured != true }
         guard phase.isReadOnly, phase != .demoted, !lacking.isEmpty else { return nil }
         return Finding(
-            .standbyFlags, .risk,
-            "The standby does not follow its source while a member without the flags leads.",
+            .standbyFlags, impact: .risk,
+            summary:
+                "The standby does not follow its source while a member without the flags leads.",
             evidence: lacking.map { "\($0.name) lacks --martlet-standby-of." },
             fix:
                 "Give all members the same --martlet-standby flags. Only \"martlet promote\" ends a standby."

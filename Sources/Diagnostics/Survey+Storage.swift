@@ -23,8 +23,8 @@ extension Survey {
         if report.has(.diskFull) {
             return [
                 Finding(
-                    .diskFull, report.alarms.isEmpty ? .degradation : .critical,
-                    "The disk of \(name) is full.",
+                    .diskFull, impact: report.alarms.isEmpty ? .degradation : .critical,
+                    summary: "The disk of \(name) is full.",
                     evidence: [
                         "Its database has \(Units.size(report.databaseBytes)), and cannot grow."
                     ],
@@ -47,7 +47,8 @@ extension Survey {
         guard !evidence.isEmpty else { return [] }
         return [
             Finding(
-                .slowDisk, .degradation, "The disk of \(name) is slow.", evidence: evidence,
+                .slowDisk, impact: .degradation, summary: "The disk of \(name) is slow.",
+                evidence: evidence,
                 fix:
                     "Look for other load and for errors with \"iostat -x 1\" and \"dmesg\" on \(name), or give the "
                     + "WAL its own disk with --wal-dir.")
@@ -59,8 +60,8 @@ extension Survey {
         let hasAlarm = reporting.contains { $0.report.alarms.contains("CORRUPT") }
         guard hasAlarm || !corrupt.isEmpty else { return nil }
         return Finding(
-            .corruption, .critical,
-            hasAlarm
+            .corruption, impact: .critical,
+            summary: hasAlarm
                 ? "The CORRUPT alarm is active, so writes fail."
                 : "A database is corrupt or unreadable.",
             evidence: corrupt.map {
@@ -82,8 +83,8 @@ extension Survey {
         let ahead = reporting.filter { $0.report.has(.aheadOfLeader) }
         guard !ahead.isEmpty else { return nil }
         return Finding(
-            .corruption, .critical,
-            "The leader lacks committed writes: a member was started on older files.",
+            .corruption, impact: .critical,
+            summary: "The leader lacks committed writes: a member was started on older files.",
             evidence: ahead.map {
                 "\($0.name) has committed index \($0.report.committed), but the leader has only \(leader.lastIndex)."
             },
@@ -118,8 +119,8 @@ extension Survey {
         let etcd = newest?.isEtcd == true ? " Then run \"etcdctl defrag --cluster\"." : ""
         let disarm = hasAlarm ? " \"etcdctl alarm disarm\" clears the alarm." : ""
         return Finding(
-            .quota, hasAlarm ? .critical : .risk,
-            hasAlarm
+            .quota, impact: hasAlarm ? .critical : .risk,
+            summary: hasAlarm
                 ? "The NOSPACE alarm is active, so puts fail." : "The quota is nearly used up.",
             evidence: evidence ?? [],
             fix: (isFull || fullest == nil
@@ -139,7 +140,8 @@ extension Survey {
         let age = last > 0 ? report.age(of: last) : Double(report.uptimeSeconds)
         guard isLarge, report.compactedRevision == 0 || age > 3600 else { return nil }
         return Finding(
-            .noCompaction, .risk, "History is not compacted, so the database keeps growing.",
+            .noCompaction, impact: .risk,
+            summary: "History is not compacted, so the database keeps growing.",
             evidence: [
                 report.compactedRevision == 0
                     ? "All \(report.revision) revisions are kept: there has never been a compaction."
@@ -185,7 +187,8 @@ extension Survey {
             ? "The newest backup is \(Units.duration(seconds: age)) old." : "No backup is known."
         guard membersWithFailingBackups.isEmpty else {
             return Finding(
-                .noBackups, .risk, "Backups are failing.", evidence: failures + [newest],
+                .noBackups, impact: .risk, summary: "Backups are failing.",
+                evidence: failures + [newest],
                 fix: backupRepair(on: membersWithFailingBackups))
         }
         // Require reports from all members, since a missing one may have made the last backup.
@@ -196,7 +199,7 @@ extension Survey {
         else {
             guard last == 0 || age > Self.snapshotSecondsMax else { return nil }
             return Finding(
-                .noBackups, .risk, "No backups are made.",
+                .noBackups, impact: .risk, summary: "No backups are made.",
                 evidence: [
                     "No member has scheduled backups, and none has recently sent a snapshot to a client."
                 ],
@@ -206,7 +209,7 @@ extension Survey {
         }
         guard age > 2 * Double(interval) + 60 else { return nil }
         return Finding(
-            .noBackups, .risk, "Backups are overdue.",
+            .noBackups, impact: .risk, summary: "Backups are overdue.",
             evidence: failures + [
                 newest, "One is due every \(Units.duration(seconds: Double(interval))).",
             ],

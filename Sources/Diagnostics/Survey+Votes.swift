@@ -17,8 +17,8 @@ extension Survey {
             let inside = voters.filter { $0.report?.failureDomain == domain }.map(\.name)
             guard voters.count - inside.count < quorum else { continue }
             return Finding(
-                .failureDomain, .risk,
-                "The cluster would not survive the loss of the failure domain \(domain).",
+                .failureDomain, impact: .risk,
+                summary: "The cluster would not survive the loss of the failure domain \(domain).",
                 evidence: [
                     "It has \(inside.count) of \(voters.count) voters: \(inside.joined(separator: ", "))."
                 ], fix: domainAdvice)
@@ -67,7 +67,7 @@ extension Survey {
         let unwanted = voters.filter { $0.report?.has(.neverVotes) == true }
         guard !unwanted.isEmpty else { return nil }
         return Finding(
-            .neverVote, .risk, "A member that must never vote still does.",
+            .neverVote, impact: .risk, summary: "A member that must never vote still does.",
             evidence: unwanted.map { "\($0.name) has --martlet-never-vote." },
             fix: movesVotes
                 ? "It keeps its vote until a healthy spare can take it. Add a member, or remove the flag."

@@ -108,9 +108,11 @@ package struct Survey {
     private func failure(of attempt: Attempt) -> ConnectionFailure? {
         guard let other = attempt.reports.first else { return attempt.failure }
         return foreign.contains(other)
-            ? ConnectionFailure(.rejected, "\(attempt.url) serves the data of another cluster")
+            ? ConnectionFailure(
+                .rejected, description: "\(attempt.url) serves the data of another cluster")
             : ConnectionFailure(
-                .wrongMember, "\(attempt.url) leads to \(name(of: other.id)) (wrongMember)")
+                .wrongMember,
+                description: "\(attempt.url) leads to \(name(of: other.id)) (wrongMember)")
     }
 
     package var reporting: [(name: String, report: MemberReport)] {

@@ -17,7 +17,7 @@ package struct EtcdSurvivor {
     /// Opens the directory without changing it; nil unless a server start would migrate etcd's data in it.
     ///
     /// - Throws: `refused` if a start would refuse etcd's files.
-    package init?(_ path: String, _ configuration: Configuration) throws(CommandError) {
+    package init?(path: String, configuration: Configuration) throws(CommandError) {
         layout = try DataLayout(path)
         etcd = EtcdFiles(layout, walDirectory: configuration.walDirectory)
         guard InputFile.isDirectory(etcd.snap) else { return nil }

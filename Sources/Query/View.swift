@@ -27,7 +27,7 @@ struct View: Sendable {
         let neededTable: String?
 
         init(
-            _ name: String, _ type: String, _ expression: String, by lookup: IndexLookup? = nil,
+            _ name: String, type: String, expression: String, by lookup: IndexLookup? = nil,
             needs neededTable: String? = nil
         ) {
             self.neededTable = neededTable

@@ -16,85 +16,94 @@ extension View {
         source: "cur c LEFT JOIN log l ON l.rev = c.rev", filter: "c.ver > \(bias)",
         rowID: "c.rev", order: "c.key",
         columns: [
-            Column("key", "TEXT", "CAST(c.key AS TEXT)", by: .key),
-            Column("value", "TEXT", "readable(\(value))"),
-            Column("create_revision", "INTEGER", "c.crev"),
-            Column("mod_revision", "INTEGER", main("c.rev"), by: .revision("c.rev")),
-            Column("version", "INTEGER", "c.ver - \(bias)"),
+            Column("key", type: "TEXT", expression: "CAST(c.key AS TEXT)", by: .key),
+            Column("value", type: "TEXT", expression: "readable(\(value))"),
+            Column("create_revision", type: "INTEGER", expression: "c.crev"),
+            Column(
+                "mod_revision", type: "INTEGER", expression: main("c.rev"), by: .revision("c.rev")),
+            Column("version", type: "INTEGER", expression: "c.ver - \(bias)"),
             // Repeat the condition of the partial index, which has only rows with a lease.
             Column(
-                "lease", "INTEGER", "nullif(c.lease, 0)", by: .number("c.lease <> 0 AND c.lease")),
-            Column("size", "INTEGER", size),
-            Column("key_bytes", "BLOB", "c.key", by: .key),
-            Column("value_bytes", "BLOB", value),
+                "lease", type: "INTEGER", expression: "nullif(c.lease, 0)",
+                by: .number("c.lease <> 0 AND c.lease")),
+            Column("size", type: "INTEGER", expression: size),
+            Column("key_bytes", type: "BLOB", expression: "c.key", by: .key),
+            Column("value_bytes", type: "BLOB", expression: value),
         ])
 
     private static let history = View(
         name: "history", summary: "every change that is not compacted yet",
         source: "log l", rowID: "l.rev", order: "l.rev", isHistory: true,
         columns: [
-            Column("mod_revision", "INTEGER", main("l.rev"), by: .revision("l.rev")),
-            Column("key", "TEXT", "CAST(l.key AS TEXT)", by: .key),
-            Column("value", "TEXT", "readable(\(value))"),
-            Column("deleted", "INTEGER", "l.ver = \(bias)"),
-            Column("create_revision", "INTEGER", "l.crev"),
-            Column("version", "INTEGER", "l.ver - \(bias)"),
-            Column("lease", "INTEGER", "nullif(l.lease, 0)"),
-            Column("size", "INTEGER", size),
-            Column("key_bytes", "BLOB", "l.key", by: .key),
-            Column("value_bytes", "BLOB", value),
             Column(
-                "time", "TEXT",
-                """
-                (SELECT CASE WHEN last >= \(main("l.rev")) THEN datetime(second, 'unixepoch') END \
-                FROM revision_time WHERE first <= \(main("l.rev")) ORDER BY first DESC LIMIT 1)
-                """, needs: RevisionTimes.table),
+                "mod_revision", type: "INTEGER", expression: main("l.rev"), by: .revision("l.rev")),
+            Column("key", type: "TEXT", expression: "CAST(l.key AS TEXT)", by: .key),
+            Column("value", type: "TEXT", expression: "readable(\(value))"),
+            Column("deleted", type: "INTEGER", expression: "l.ver = \(bias)"),
+            Column("create_revision", type: "INTEGER", expression: "l.crev"),
+            Column("version", type: "INTEGER", expression: "l.ver - \(bias)"),
+            Column("lease", type: "INTEGER", expression: "nullif(l.lease, 0)"),
+            Column("size", type: "INTEGER", expression: size),
+            Column("key_bytes", type: "BLOB", expression: "l.key", by: .key),
+            Column("value_bytes", type: "BLOB", expression: value),
+            Column(
+                "time", type: "TEXT",
+                expression: """
+                    (SELECT CASE WHEN last >= \(main("l.rev")) THEN datetime(second, 'unixepoch') END \
+                    FROM revision_time WHERE first <= \(main("l.rev")) ORDER BY first DESC LIMIT 1)
+                    """, needs: RevisionTimes.table),
         ])
 
     private static let leases = View(
         name: "leases", summary: "every lease", source: "lease s", rowID: "s.id", order: "s.id",
         columns: [
-            Column("id", "INTEGER", "s.id", by: .number("s.id")),
-            Column("hex", "TEXT", "printf('%016x', s.id)"),
-            Column("ttl", "INTEGER", "s.ttl"),
+            Column("id", type: "INTEGER", expression: "s.id", by: .number("s.id")),
+            Column("hex", type: "TEXT", expression: "printf('%016x', s.id)"),
+            Column("ttl", type: "INTEGER", expression: "s.ttl"),
             Column(
-                "keys", "INTEGER", "(SELECT count(*) FROM cur WHERE lease = s.id AND lease <> 0)"),
+                "keys", type: "INTEGER",
+                expression: "(SELECT count(*) FROM cur WHERE lease = s.id AND lease <> 0)"),
         ])
 
     private static let members = View(
         name: "members", summary: "every member of the cluster", source: "member m", rowID: "m.id",
         order: "m.name",
         columns: [
-            Column("name", "TEXT", "m.name"),
-            Column("id", "TEXT", "printf('%x', m.id)"),
-            Column("peer_urls", "TEXT", "m.peer_urls"),
-            Column("client_urls", "TEXT", "m.client_urls"),
-            Column("role", "TEXT", "CASE m.learner WHEN 0 THEN 'voter' ELSE 'learner' END"),
+            Column("name", type: "TEXT", expression: "m.name"),
+            Column("id", type: "TEXT", expression: "printf('%x', m.id)"),
+            Column("peer_urls", type: "TEXT", expression: "m.peer_urls"),
+            Column("client_urls", type: "TEXT", expression: "m.client_urls"),
+            Column(
+                "role", type: "TEXT",
+                expression: "CASE m.learner WHEN 0 THEN 'voter' ELSE 'learner' END"),
         ])
 
     static let kine = View(
         name: "kine", summary: "the history in the schema of k8s-dqlite and kine",
         source: "log l", rowID: "l.rev", order: "l.rev", isHistory: true,
         columns: [
-            Column("id", "INTEGER", main("l.rev"), by: .revision("l.rev")),
-            Column("name", "TEXT", "CAST(l.key AS TEXT)", by: .key),
-            Column("created", "INTEGER", "l.ver = \(bias + 1)"),
-            Column("deleted", "INTEGER", "l.ver = \(bias)"),
+            Column("id", type: "INTEGER", expression: main("l.rev"), by: .revision("l.rev")),
+            Column("name", type: "TEXT", expression: "CAST(l.key AS TEXT)", by: .key),
+            Column("created", type: "INTEGER", expression: "l.ver = \(bias + 1)"),
+            Column("deleted", type: "INTEGER", expression: "l.ver = \(bias)"),
             Column(
-                "create_revision", "INTEGER", "CASE l.ver WHEN \(bias + 1) THEN 0 ELSE l.crev END"),
+                "create_revision", type: "INTEGER",
+                expression: "CASE l.ver WHEN \(bias + 1) THEN 0 ELSE l.crev END"),
             // kine's clients read the compacted revision from this column of the row `compact_rev_key`.
             Column(
-                "prev_revision", "INTEGER",
-                """
-                CASE l.key WHEN CAST('compact_rev_key' AS BLOB) \
-                THEN coalesce((SELECT value FROM meta WHERE name = 'compacted'), 0) \
-                ELSE \(main("l.prev")) END
-                """),
-            Column("lease", "INTEGER", "coalesce((SELECT ttl FROM lease WHERE id = l.lease), 0)"),
-            Column("value", "BLOB", value),
+                "prev_revision", type: "INTEGER",
+                expression: """
+                    CASE l.key WHEN CAST('compact_rev_key' AS BLOB) \
+                    THEN coalesce((SELECT value FROM meta WHERE name = 'compacted'), 0) \
+                    ELSE \(main("l.prev")) END
+                    """),
             Column(
-                "old_value", "BLOB",
-                "(SELECT \(StoredValueSQL.value("val")) FROM log WHERE rev = l.prev)"),
+                "lease", type: "INTEGER",
+                expression: "coalesce((SELECT ttl FROM lease WHERE id = l.lease), 0)"),
+            Column("value", type: "BLOB", expression: value),
+            Column(
+                "old_value", type: "BLOB",
+                expression: "(SELECT \(StoredValueSQL.value("val")) FROM log WHERE rev = l.prev)"),
         ])
 
     /// A SQL expression that extracts the main revision from a packed revision.

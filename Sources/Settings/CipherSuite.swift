@@ -11,24 +11,37 @@ package struct CipherSuite: Hashable, Sendable {
     let isTLS13: Bool
 
     static let all: [CipherSuite] = [
-        CipherSuite("TLS_AES_128_GCM_SHA256", "TLS_AES_128_GCM_SHA256", isTLS13: true),
-        CipherSuite("TLS_AES_256_GCM_SHA384", "TLS_AES_256_GCM_SHA384", isTLS13: true),
-        CipherSuite("TLS_CHACHA20_POLY1305_SHA256", "TLS_CHACHA20_POLY1305_SHA256", isTLS13: true),
-        CipherSuite("TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA", "ECDHE-ECDSA-AES128-SHA"),
-        CipherSuite("TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA", "ECDHE-ECDSA-AES256-SHA"),
-        CipherSuite("TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA", "ECDHE-RSA-AES128-SHA"),
-        CipherSuite("TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA", "ECDHE-RSA-AES256-SHA"),
-        CipherSuite("TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256", "ECDHE-ECDSA-AES128-SHA256"),
-        CipherSuite("TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256", "ECDHE-RSA-AES128-SHA256"),
-        CipherSuite("TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "ECDHE-ECDSA-AES128-GCM-SHA256"),
-        CipherSuite("TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "ECDHE-ECDSA-AES256-GCM-SHA384"),
-        CipherSuite("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "ECDHE-RSA-AES128-GCM-SHA256"),
-        CipherSuite("TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "ECDHE-RSA-AES256-GCM-SHA384"),
+        CipherSuite("TLS_AES_128_GCM_SHA256", openSSLName: "TLS_AES_128_GCM_SHA256", isTLS13: true),
+        CipherSuite("TLS_AES_256_GCM_SHA384", openSSLName: "TLS_AES_256_GCM_SHA384", isTLS13: true),
         CipherSuite(
-            "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256", "ECDHE-ECDSA-CHACHA20-POLY1305"),
-        CipherSuite("TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", "ECDHE-ECDSA-CHACHA20-POLY1305"),
-        CipherSuite("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256", "ECDHE-RSA-CHACHA20-POLY1305"),
-        CipherSuite("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", "ECDHE-RSA-CHACHA20-POLY1305"),
+            "TLS_CHACHA20_POLY1305_SHA256", openSSLName: "TLS_CHACHA20_POLY1305_SHA256",
+            isTLS13: true),
+        CipherSuite("TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA", openSSLName: "ECDHE-ECDSA-AES128-SHA"),
+        CipherSuite("TLS_ECDHE_ECDSA_WITH_AES_256_CBC_SHA", openSSLName: "ECDHE-ECDSA-AES256-SHA"),
+        CipherSuite("TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA", openSSLName: "ECDHE-RSA-AES128-SHA"),
+        CipherSuite("TLS_ECDHE_RSA_WITH_AES_256_CBC_SHA", openSSLName: "ECDHE-RSA-AES256-SHA"),
+        CipherSuite(
+            "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256", openSSLName: "ECDHE-ECDSA-AES128-SHA256"),
+        CipherSuite(
+            "TLS_ECDHE_RSA_WITH_AES_128_CBC_SHA256", openSSLName: "ECDHE-RSA-AES128-SHA256"),
+        CipherSuite(
+            "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", openSSLName: "ECDHE-ECDSA-AES128-GCM-SHA256"),
+        CipherSuite(
+            "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", openSSLName: "ECDHE-ECDSA-AES256-GCM-SHA384"),
+        CipherSuite(
+            "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", openSSLName: "ECDHE-RSA-AES128-GCM-SHA256"),
+        CipherSuite(
+            "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", openSSLName: "ECDHE-RSA-AES256-GCM-SHA384"),
+        CipherSuite(
+            "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
+            openSSLName: "ECDHE-ECDSA-CHACHA20-POLY1305"),
+        CipherSuite(
+            "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305", openSSLName: "ECDHE-ECDSA-CHACHA20-POLY1305"),
+        CipherSuite(
+            "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
+            openSSLName: "ECDHE-RSA-CHACHA20-POLY1305"),
+        CipherSuite(
+            "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305", openSSLName: "ECDHE-RSA-CHACHA20-POLY1305"),
     ]
 
     /// Suites that etcd accepts but Martlet never uses: RC4, 3DES and static RSA key exchange.
@@ -40,7 +53,7 @@ package struct CipherSuite: Hashable, Sendable {
         "TLS_ECDHE_RSA_WITH_3DES_EDE_CBC_SHA",
     ]
 
-    private init(_ name: String, _ openSSLName: String, isTLS13: Bool = false) {
+    private init(_ name: String, openSSLName: String, isTLS13: Bool = false) {
         self.name = name
         self.openSSLName = openSSLName
         self.isTLS13 = isTLS13

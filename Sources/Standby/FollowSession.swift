@@ -46,9 +46,9 @@ final class FollowSession: UrgentWork {
 
     /// Records that the standby follows the source.
     init(
-        _ store: StandbyStore, _ source: SourceClient, _ events: EventStream,
+        store: StandbyStore, source: SourceClient, events: EventStream,
         at header: ResponseHeader,
-        _ comparison: Comparison
+        comparison: Comparison
     ) throws(StandbyFailure) {
         self.store = store
         self.source = source
@@ -57,8 +57,8 @@ final class FollowSession: UrgentWork {
         clusterID = header.clusterID
         started = store.host.now
         lastChange = store.host.now
-        leases = LeaseMirror(store, source)
-        users = UserMirror(store, source)
+        leases = LeaseMirror(store: store, source: source)
+        users = UserMirror(store: store, source: source)
         try store.follow(header)
         store.urgentWork = self
     }

@@ -16,7 +16,7 @@ final class LeaseMirror {
     private var hasSynchronized = false
     private(set) var schedule = Schedule(milliseconds: 5000, pauseFactor: 50)
 
-    init(_ store: StandbyStore, _ source: SourceClient) {
+    init(store: StandbyStore, source: SourceClient) {
         self.store = store
         self.source = source
     }

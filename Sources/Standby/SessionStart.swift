@@ -53,7 +53,8 @@ struct SessionStart {
             source, after: replays ? header.revision : store.revision, at: header)
         try store.proveHistory(of: source, at: header, comparison)
         guard replays else {
-            return try FollowSession(store, source, events, at: header, comparison)
+            return try FollowSession(
+                store: store, source: source, events: events, at: header, comparison: comparison)
         }
         try store.follow(header)
         try store.replay(try source.snapshot())
@@ -93,6 +94,7 @@ struct SessionStart {
         throws(StandbyFailure) -> FollowSession
     {
         try FollowSession(
-            store, try SourceClient(endpoint, for: store), events, at: header, comparison)
+            store: store, source: try SourceClient(endpoint, for: store), events: events,
+            at: header, comparison: comparison)
     }
 }

@@ -43,7 +43,7 @@ package final class SourceFollower {
         _ options: StandbyOptions, term: Term, pages: PageStore, status: SharedStatus,
         host: any StandbyHost
     ) {
-        store = StandbyStore(options, pages, status: status, term: term, host: host)
+        store = StandbyStore(options: options, pages: pages, status: status, term: term, host: host)
         comparison = Comparison(store)
         endpoints = SourceEndpoints(store)
         succession = Succession(store)
@@ -111,8 +111,9 @@ package final class SourceFollower {
         else { return }
         userChecks.ran(for: 0, until: now)
         do throws(StandbyFailure) {
-            try UserMirror(store, try SourceClient(endpoint, for: store)).synchronize(
-                confirms: false)
+            try UserMirror(store: store, source: try SourceClient(endpoint, for: store))
+                .synchronize(
+                    confirms: false)
         } catch {
             // The failure that keeps the standby from following decides its pause.
             guard error.isTransient else { throw error }
@@ -166,7 +167,7 @@ package final class SourceFollower {
         let phase = try source.record().phase
         store.progress.isReplaced = phase == .promoted
         if phase == .none, store.task?.request.action != .replace {
-            try UserMirror(store, source).requireOwnUsers()
+            try UserMirror(store: store, source: source).requireOwnUsers()
         }
         guard phase.isReadOnly else { return }
         guard phase == .demoted else { throw .failed("that cluster has not been promoted yet") }

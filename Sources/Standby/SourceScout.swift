@@ -25,7 +25,7 @@ package final class SourceScout {
         _ options: StandbyOptions, member: MemberID, term: Term, pages: PageStore,
         status: SharedStatus, host: any StandbyHost
     ) {
-        store = StandbyStore(options, pages, status: status, term: term, host: host)
+        store = StandbyStore(options: options, pages: pages, status: status, term: term, host: host)
         self.member = member
         endpoints = SourceEndpoints(store)
     }

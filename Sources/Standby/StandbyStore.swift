@@ -53,7 +53,7 @@ final class StandbyStore {
     private static let pollMilliseconds: UInt64 = 20
 
     init(
-        _ options: StandbyOptions, _ pages: PageStore, status: SharedStatus, term: Term,
+        options: StandbyOptions, pages: PageStore, status: SharedStatus, term: Term,
         host: any StandbyHost
     ) {
         self.status = status

@@ -17,7 +17,7 @@ final class UserMirror {
     private var schedule = Schedule(milliseconds: intervalMilliseconds, pauseFactor: 20)
     private var lastCheck = Tick(milliseconds: 0)
 
-    init(_ store: StandbyStore, _ source: SourceClient) {
+    init(store: StandbyStore, source: SourceClient) {
         self.store = store
         self.source = source
     }

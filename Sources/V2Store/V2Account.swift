@@ -45,14 +45,14 @@ package struct V2AccountRefusal: Error, Hashable, Sendable {
     package let status: Int
     package let text: String
 
-    package init(_ status: Int, _ text: String) {
+    package init(status: Int, text: String) {
         self.status = status
         self.text = text
     }
 
-    package static let credentials = V2AccountRefusal(401, "Insufficient credentials")
+    package static let credentials = V2AccountRefusal(status: 401, text: "Insufficient credentials")
     /// The directory has as many entries as `V2Command.entriesMax` allows.
-    package static let directoryFull = V2AccountRefusal(403, "the directory is full")
+    package static let directoryFull = V2AccountRefusal(status: 403, text: "the directory is full")
 }
 
 /// An API v2 user, or an update to a user.
@@ -105,13 +105,13 @@ package struct V2User: Equatable {
         for role in change.grant ?? [] {
             guard left.insert(role) else {
                 throw V2AccountRefusal(
-                    409, "auth: Granting duplicate role \(role) for user \(name)")
+                    status: 409, text: "auth: Granting duplicate role \(role) for user \(name)")
             }
         }
         for role in change.revoke ?? [] {
             guard left.remove(role) else {
                 throw V2AccountRefusal(
-                    409, "auth: Revoking ungranted role \(role) for user \(name)")
+                    status: 409, text: "auth: Revoking ungranted role \(role) for user \(name)")
             }
         }
         user.roles = left.list
@@ -168,7 +168,7 @@ package struct V2Permissions: Equatable {
             var all = V2StringSet(own)
             for pattern in others ?? [] where !all.insert(pattern) {
                 throw V2AccountRefusal(
-                    409, "auth: Granting duplicate \(kind) permission \(pattern)")
+                    status: 409, text: "auth: Granting duplicate \(kind) permission \(pattern)")
             }
             return all.list
         }

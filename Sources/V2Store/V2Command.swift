@@ -74,13 +74,13 @@ package struct V2Command: WireMessage, Hashable {
         }
     }
 
-    package init(_ action: Action, _ path: V2Path) {
+    package init(_ action: Action, path: V2Path) {
         self.action = action
         root = path.root
         self.path = Bytes(path.text)
     }
 
-    package init(_ action: Action, _ account: V2Account) {
+    package init(_ action: Action, account: V2Account) {
         self.action = action
         root = .auth
         self.account = account
@@ -89,7 +89,7 @@ package struct V2Command: WireMessage, Hashable {
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {
         while let field = try reader.nextField() {
             switch field.number {
-            case 15: account = V2Account(V2Path(.auth, try reader.bytes(field).array))
+            case 15: account = V2Account(V2Path(.auth, text: try reader.bytes(field).array))
             case 16:
                 var found = V2Login.empty
                 try reader.message(field, into: &found)
@@ -213,7 +213,7 @@ package struct V2Response: WireMessage, Hashable {
     /// The auth error that rejected the command, if any.
     package var refusal: V2AccountRefusal? {
         guard let status = Int(exactly: refusalStatus), status != 0 else { return nil }
-        return V2AccountRefusal(status, String(decoding: body.array, as: UTF8.self))
+        return V2AccountRefusal(status: status, text: String(decoding: body.array, as: UTF8.self))
     }
 
     /// The tree error that rejected the command, if any.
@@ -221,7 +221,7 @@ package struct V2Response: WireMessage, Hashable {
         guard errorCode != 0 else { return nil }
         // An unknown code comes from a newer release and is reported as an internal error.
         let code = V2Error.Code(rawValue: errorCode) ?? .raftInternal
-        return V2Error(code, body.array, at: index)
+        return V2Error(code, cause: body.array, at: index)
     }
 
     package mutating func merge(from reader: inout ProtoReader) throws(WireError) {

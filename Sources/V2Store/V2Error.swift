@@ -32,16 +32,17 @@ package struct V2Error: Error, Equatable, Sendable, CustomStringConvertible {
     /// The tree's index (API v2's counter of changes) at the failure; 0 if the request never reached the tree.
     package let index: Int64
 
-    package static let credentials = V2Error(.unauthorized, V2AccountRefusal.credentials.text)
+    package static let credentials = V2Error(
+        .unauthorized, cause: V2AccountRefusal.credentials.text)
 
-    package init(_ code: Code, _ cause: [UInt8] = [], at index: Int64 = 0) {
+    package init(_ code: Code, cause: [UInt8] = [], at index: Int64 = 0) {
         self.code = code
         self.cause = cause
         self.index = index
     }
 
-    package init(_ code: Code, _ cause: String, at index: Int64 = 0) {
-        self.init(code, Array(cause.utf8), at: index)
+    package init(_ code: Code, cause: String, at index: Int64 = 0) {
+        self.init(code, cause: Array(cause.utf8), at: index)
     }
 
     package var status: Int {

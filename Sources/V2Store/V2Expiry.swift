@@ -27,7 +27,7 @@ struct V2Change {
 
     var root: V2Path.Root { path.root }
 
-    init(_ command: V2Command, _ path: V2Path, time: Int64, times: V2Times, expires: Int64) {
+    init(command: V2Command, path: V2Path, time: Int64, times: V2Times, expires: Int64) {
         self.path = path
         value = command.value.array
         isDirectory = command.isDirectory
@@ -141,9 +141,10 @@ extension V2Tree {
                 noteChange()
                 continue
             }
-            var command = V2Command(.delete, path)
+            var command = V2Command(.delete, path: path)
             command.isRecursive = true
-            let change = V2Change(command, path, time: time, times: times, expires: 0)
+            let change = V2Change(
+                command: command, path: path, time: time, times: times, expires: 0)
             try clock.noteExpired(tables)
             do throws(V2Failure) {
                 bytes += try remove(node, change, .expire).body.count

@@ -24,7 +24,7 @@ package struct V2Path: Hashable, Sendable {
     }
 
     /// Parses a path like a file system does: ignores repeated slashes and resolves `.` and `..`.
-    package init(_ root: Root = .keys, _ text: some Sequence<UInt8>) {
+    package init(_ root: Root = .keys, text: some Sequence<UInt8>) {
         let slash = UInt8(ascii: "/")
         let dot = UInt8(ascii: ".")
         var names: [[UInt8]] = []

@@ -131,7 +131,7 @@ package struct V2Reader {
     func refusal(_ code: V2Error.Code, _ cause: [UInt8]) throws(V2Failure) -> V2Failure {
         .refused(
             V2Error(
-                code, cause,
+                code, cause: cause,
                 at: try wrappingStorageErrors { () throws(StorageError) in try index() }))
     }
 
@@ -197,7 +197,8 @@ package struct V2Reader {
                 guard json.bytes.count <= listBytesMax else {
                     throw .refused(
                         V2Error(
-                            .raftInternal, "the list is too large: read its directories one by one")
+                            .raftInternal,
+                            cause: "the list is too large: read its directories one by one")
                     )
                 }
             }

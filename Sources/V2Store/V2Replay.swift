@@ -27,7 +27,7 @@ extension V2Tree {
         let neverExpires =
             expires > V2Limits.expiryMax || makesNode && expires < Self.earliestExpiry
         let change = V2Change(
-            command, V2Path(command.root, command.path.array), time: time,
+            command: command, path: V2Path(command.root, text: command.path.array), time: time,
             times: V2Times(offset: 0, now: time), expires: neverExpires ? 0 : expires)
         do throws(V2Failure) {
             if command.operation == .update, !change.path.names.isEmpty {

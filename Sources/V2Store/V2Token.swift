@@ -52,14 +52,14 @@ package struct V2Token: Hashable, Sendable {
     /// Returns whether the token alone permits an access, which is true only for reads within the token's directory.
     package func grants(_ need: V2AccessRequirement) -> Bool {
         guard case .keys(let path, let isWriting, _) = need, !isWriting else { return false }
-        return V2Path(.keys, path).names.starts(with: self.path.names)
+        return V2Path(.keys, text: path).names.starts(with: self.path.names)
     }
 }
 
 extension V2Command {
     /// Whether the command registers a member under a discovery token, which requires no login.
     package var isRegistration: Bool {
-        let names = V2Path(root, path.array).names
+        let names = V2Path(root, text: path.array).names
         guard hasDiscoveryToken, root == .keys, action == .put, operation == .create, !isDirectory,
             timeToLive == nil, names.count == V2Token.registry.names.count + 2,
             let token = V2Token(names[names.count - 2]), let id = names.last

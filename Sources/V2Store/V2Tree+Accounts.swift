@@ -19,7 +19,8 @@ extension V2Tree {
         case .role(let name):
             if isRemoval { return try removeRole(name, now: now) }
             return try put(try Self.read(command, V2Role.init), now: now)
-        case .users, .roles: throw .account(V2AccountRefusal(405, "Method Not Allowed"))
+        case .users, .roles:
+            throw .account(V2AccountRefusal(status: 405, text: "Method Not Allowed"))
         }
     }
 
@@ -29,7 +30,7 @@ extension V2Tree {
         do throws(JSONError) {
             return try parse(command.value.array)
         } catch {
-            throw .account(V2AccountRefusal(400, "Invalid JSON in request body."))
+            throw .account(V2AccountRefusal(status: 400, text: "Invalid JSON in request body."))
         }
     }
 
@@ -37,12 +38,15 @@ extension V2Tree {
 
     private func setAuthEnabled(_ isOn: Bool, now: Tick) throws(V2Failure) -> V2Response {
         guard try reader.isV2AuthEnabled() != isOn else {
-            throw .account(V2AccountRefusal(409, "auth: already \(isOn ? "enabled" : "disabled")"))
+            throw .account(
+                V2AccountRefusal(
+                    status: 409, text: "auth: already \(isOn ? "enabled" : "disabled")"))
         }
         if isOn {
             guard try reader.user(V2User.root) != nil else {
                 throw .account(
-                    V2AccountRefusal(409, "auth: No root user available, please create one"))
+                    V2AccountRefusal(
+                        status: 409, text: "auth: No root user available, please create one"))
             }
             if try reader.role(V2Role.guest) == nil {
                 let guest = V2Role(name: V2Role.guest, .everything)
@@ -67,8 +71,8 @@ extension V2Tree {
         guard user != former else {
             throw .account(
                 V2AccountRefusal(
-                    400,
-                    "auth: User not updated. Use grant/revoke/password to update the user."))
+                    status: 400,
+                    text: "auth: User not updated. Use grant/revoke/password to update the user."))
         }
         return try write(.user(user.name), user.json, isNew: false, now: now).showing(user)
     }
@@ -85,10 +89,12 @@ extension V2Tree {
         guard !user.password.isEmpty else {
             throw .account(
                 V2AccountRefusal(
-                    400, "auth: Cannot create user \(user.name) with an empty password"))
+                    status: 400,
+                    text: "auth: Cannot create user \(user.name) with an empty password"))
         }
         guard !exists else {
-            throw .account(V2AccountRefusal(409, "auth: User \(user.name) already exists."))
+            throw .account(
+                V2AccountRefusal(status: 409, text: "auth: User \(user.name) already exists."))
         }
         var response = try write(.user(user.name), user.json, isNew: true, now: now).showing(user)
         response.isCreated = (requested.roles ?? []).isEmpty
@@ -99,10 +105,11 @@ extension V2Tree {
         let isAuthOn = try reader.isV2AuthEnabled()
         guard name != V2User.root || !isAuthOn else {
             throw .account(
-                V2AccountRefusal(403, "auth: Cannot delete root user while auth is enabled."))
+                V2AccountRefusal(
+                    status: 403, text: "auth: Cannot delete root user while auth is enabled."))
         }
         guard try reader.user(name) != nil else {
-            throw .account(V2AccountRefusal(404, "auth: User \(name) does not exist"))
+            throw .account(V2AccountRefusal(status: 404, text: "auth: User \(name) does not exist"))
         }
         return try remove(.user(name), now: now)
     }
@@ -115,7 +122,8 @@ extension V2Tree {
         guard requested.isUpdate else {
             guard former == nil else {
                 throw .account(
-                    V2AccountRefusal(409, "auth: Role \(requested.name) already exists."))
+                    V2AccountRefusal(
+                        status: 409, text: "auth: Role \(requested.name) already exists."))
             }
             var response = try write(.role(requested.name), requested.json, isNew: true, now: now)
             response.body = Bytes(requested.json + [UInt8(ascii: "\n")])
@@ -129,7 +137,8 @@ extension V2Tree {
         guard role != former else {
             throw .account(
                 V2AccountRefusal(
-                    400, "auth: Role not updated. Use grant/revoke to update the role."))
+                    status: 400,
+                    text: "auth: Role not updated. Use grant/revoke to update the role."))
         }
         var response = try write(.role(role.name), role.json, isNew: false, now: now)
         response.body = Bytes(role.json + [UInt8(ascii: "\n")])
@@ -139,14 +148,15 @@ extension V2Tree {
     private func removeRole(_ name: String, now: Tick) throws(V2Failure) -> V2Response {
         try Self.refuseRoot(name)
         guard try reader.role(name) != nil else {
-            throw .account(V2AccountRefusal(404, "auth: Role \(name) doesn't exist."))
+            throw .account(V2AccountRefusal(status: 404, text: "auth: Role \(name) doesn't exist."))
         }
         return try remove(.role(name), now: now)
     }
 
     private static func refuseRoot(_ name: String) throws(V2Failure) {
         guard name == V2User.root else { return }
-        throw .account(V2AccountRefusal(403, "auth: Cannot modify role \(name): is root role."))
+        throw .account(
+            V2AccountRefusal(status: 403, text: "auth: Cannot modify role \(name): is root role."))
     }
 
     private static func changing<Value>(
@@ -173,21 +183,21 @@ extension V2Tree {
                 if account == .users {
                     try wrappingStorageErrors { () throws(StorageError) in try skipIndex() }
                 }
-                var command = V2Command(.put, account.path)
+                var command = V2Command(.put, path: account.path)
                 command.previousExists = false
                 command.isDirectory = account != .authEnabled
                 command.value = "false"
                 _ = try execute(command, account.path, now: now)
             }
         }
-        var command = V2Command(.put, account.path)
+        var command = V2Command(.put, path: account.path)
         command.previousExists = !isNew
         command.value = Bytes(text)
         return try execute(command, account.path, now: now).emptied
     }
 
     private func remove(_ account: V2Account, now: Tick) throws(V2Failure) -> V2Response {
-        try execute(V2Command(.delete, account.path), account.path, now: now).emptied
+        try execute(V2Command(.delete, path: account.path), account.path, now: now).emptied
     }
 }
 

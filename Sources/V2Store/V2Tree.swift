@@ -72,7 +72,7 @@ package final class V2Tree {
 
     /// Rejects a command whose parent directory already has `entriesMax` entries.
     private func checkEntries(for command: V2Command) throws(V2Failure) {
-        let names = V2Path(command.root, command.path.array).names
+        let names = V2Path(command.root, text: command.path.array).names
         let directory: TreeNode
         do throws(V2Failure) {
             directory = try reader.node(at: V2Path(command.root, names: Array(names.dropLast())))
@@ -92,7 +92,7 @@ package final class V2Tree {
         try respondingV2 { () throws(V2Failure) in
             if command.entriesMax > 0 { try checkEntries(for: command) }
             if let account = command.account { return try change(account, command, now: now) }
-            return try execute(command, V2Path(command.root, command.path.array), now: now)
+            return try execute(command, V2Path(command.root, text: command.path.array), now: now)
         }
     }
 
@@ -103,7 +103,7 @@ package final class V2Tree {
         try execute(
             command,
             V2Change(
-                command, path, time: clock.time(now), times: clock.times(now),
+                command: command, path: path, time: clock.time(now), times: clock.times(now),
                 expires: clock.expiry(after: command.timeToLive, now)))
     }
 
@@ -341,7 +341,9 @@ package final class V2Tree {
                 throw .refused(
                     V2Error(
                         .raftInternal,
-                        "more than \(removalsMax) keys: delete the directories in it one by one"))
+                        cause:
+                            "more than \(removalsMax) keys: delete the directories in it one by one"
+                    ))
             }
         }
     }

@@ -20,7 +20,7 @@ package enum V2AccessRequirement: Hashable, Sendable {
             return
         }
         self.init(
-            V2Path(command.root, command.path.array), endsWithSlash: command.endsWithSlash,
+            V2Path(command.root, text: command.path.array), endsWithSlash: command.endsWithSlash,
             isWriting: true, isRecursive: command.isRecursive)
     }
 
@@ -180,7 +180,8 @@ extension V2Reader {
     fileprivate func checkListSize(bytes: Int) throws(V2Failure) {
         guard bytes > listBytesMax else { return }
         throw .account(
-            V2AccountRefusal(500, "the list is too large: read users and roles one by one"))
+            V2AccountRefusal(
+                status: 500, text: "the list is too large: read users and roles one by one"))
     }
 
     /// Returns a user's JSON with its roles expanded; a missing role is an error only if `needsRoles` is set.
@@ -228,11 +229,11 @@ private struct RoleJSONCache {
 
 extension V2AccountRefusal {
     static func noUser(_ name: String) -> Self {
-        Self(404, "auth: User \(name) does not exist.")
+        Self(status: 404, text: "auth: User \(name) does not exist.")
     }
 
     static func noRole(_ name: String) -> Self {
-        Self(404, "auth: Role \(name) does not exist.")
+        Self(status: 404, text: "auth: Role \(name) does not exist.")
     }
 }
 

@@ -160,7 +160,7 @@ import Testing
 
     @Test func theTextOfAFailureDoesNotDecideItsKind() throws {
         let text = "cannot connect to https://certificate.keycloak.test:2380"
-        let finding = try outage { $0.failure = ConnectionFailure(.refused, text) }
+        let finding = try outage { $0.failure = ConnectionFailure(.refused, description: text) }
         #expect(finding.summary == "n3 is down or unreachable: connection refused.")
     }
 
@@ -186,7 +186,7 @@ import Testing
     @Test func adviceNamesWhatRanTheMember() throws {
         func fix(_ supervisor: Supervisor?) throws -> String {
             try outage {
-                $0.failure = ConnectionFailure(.refused, "refused")
+                $0.failure = ConnectionFailure(.refused, description: "refused")
                 $0.supervisor = supervisor
             }.fix
         }

@@ -75,19 +75,20 @@ import Testing
         #expect(
             outcome {
                 if $0.id == 2 {
-                    $0.restart?.connections[0].failure = ConnectionFailure(.other, "x")
+                    $0.restart?.connections[0].failure = ConnectionFailure(.other, description: "x")
                 }
             } == .yes)
         #expect(
             outcome {
                 if $0.id == 2 {
-                    $0.restart?.connections[0].redialFailure = ConnectionFailure(.other, "x")
+                    $0.restart?.connections[0].redialFailure = ConnectionFailure(
+                        .other, description: "x")
                 }
             } == .no)
         #expect(
             outcome {
                 if $0.id == 1 {
-                    $0.restart?.connections[0].failure = ConnectionFailure(.other, "x")
+                    $0.restart?.connections[0].failure = ConnectionFailure(.other, description: "x")
                 }
             } == .no)
     }

@@ -103,8 +103,8 @@ struct WireRandomTests {
             let encoded = try events.map { event in
                 let type = try #require(EventType(rawValue: event.type))
                 return event.kv.withView { kv in
-                    event.prevKV?.withView { EncodedEvent(type, kv, previous: $0) }
-                        ?? EncodedEvent(type, kv, previous: nil)
+                    event.prevKV?.withView { EncodedEvent(type: type, kv: kv, previous: $0) }
+                        ?? EncodedEvent(type: type, kv: kv, previous: nil)
                 }
             }
             var writer = ProtoWriter()

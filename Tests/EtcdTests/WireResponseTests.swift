@@ -140,10 +140,10 @@ struct WireResponseTests {
                     canceled: true, compactRevision: 9, cancelReason: WatchCancelReason.emptyRange))
         }
         let put = first.withView { kv in
-            second.withView { EncodedEvent(.put, kv, previous: $0) }
+            second.withView { EncodedEvent(type: .put, kv: kv, previous: $0) }
         }
         let deleted = WireKeyValue(key: "foo", modRevision: 301)
-        let delete = deleted.withView { EncodedEvent(.delete, $0, previous: nil) }
+        let delete = deleted.withView { EncodedEvent(type: .delete, kv: $0, previous: nil) }
         expect(
             headerHex
                 + "100138015a2d121c0a03666f6f100218ac0220072a0362617230ffffffffffff"

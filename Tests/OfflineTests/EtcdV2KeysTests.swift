@@ -52,7 +52,7 @@ import Testing
 
         func response(_ path: String = "/", _ root: V2Path.Root = .keys) throws -> V2Response {
             try V2Reader(tables()).response(
-                at: V2Path(root, path.utf8), isRecursive: true,
+                at: V2Path(root, text: path.utf8), isRecursive: true,
                 now: EtcdV2KeysTests.end - 1_500_000_000)
         }
 

@@ -35,7 +35,7 @@ import Transport
                 throw ConfigurationError.conflict(text: flag)
             }
             source = try JWTKeySource(
-                setting, Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
+                setting: setting, logger: Logger(label: "test") { _ in SwiftLogNoOpLogHandler() },
                 fileClock: fileClock)
         }
 

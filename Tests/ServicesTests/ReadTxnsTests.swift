@@ -26,7 +26,11 @@ import Testing
         let rig = try RouterRig()
         _ = rig.rig.ask(.put("k", "v"))
         let context = rig.router.context
-        return (ReadTxns(context, rig.router.replicaClient, rig.router.auth), rig)
+        return (
+            ReadTxns(
+                context: context, replicaClient: rig.router.replicaClient, auth: rig.router.auth),
+            rig
+        )
     }
 
     @Test("a transaction on single keys is served at once, and one with a range in a later step")

@@ -124,7 +124,7 @@ import Testing
             rig.run()
         }
         rig.rig.status.raft.leadsAsSoleVoter = false
-        let path = V2Path(.keys, "/k".utf8)
+        let path = V2Path(.keys, text: "/k".utf8)
         var events = 0
         var ends = 0
         let refusal = try rig.router.v2.begin(
@@ -138,9 +138,9 @@ import Testing
             }, end: { ends += 1 })
         #expect(refusal == nil)
         if isConfirmed { rig.run() }
-        var write = V2Command(.put, path)
+        var write = V2Command(.put, path: path)
         write.login = V2Login(name: Array("root".utf8), hash: [])
-        catchUp(rig, with: .v2(V2Command(.put, V2Account.authEnabled)), .v2(write))
+        catchUp(rig, with: .v2(V2Command(.put, account: .authEnabled)), .v2(write))
         #expect((events, ends) == (isConfirmed ? (1, 0) : (0, 1)))
     }
 }

@@ -12,7 +12,7 @@ import Testing
 
 @Suite struct V2ReleaseTests {
     private static func command() -> V2Command {
-        var command = V2Command(.put, V2Path(.keys, "/a/b".utf8))
+        var command = V2Command(.put, path: V2Path(.keys, text: "/a/b".utf8))
         command.value = "value"
         command.previousExists = false
         command.timeToLive = 0

@@ -31,7 +31,7 @@ import Testing
         #expect(try change(rig, .authEnabled, "").refusal == nil)
         rig.rig.status.peers.hasMemberWithoutV2 = true
         var response: Result<V2Response, RPCStatus>?
-        let command = V2Command(.put, V2Path(.keys, "/a".utf8))
+        let command = V2Command(.put, path: V2Path(.keys, text: "/a".utf8))
         _ = rig.router.changeV2(command, by: Self.nobody) { response = $0 }
         let result = try #require(response)
         #expect(throws: RPCStatus.self) { try result.get() }
@@ -43,9 +43,10 @@ import Testing
         let rig = try GuardedRig()
         #expect(try change(rig, .role("any"), #"{"role":"any"}"#).refusal == nil)
         var ends = 0
-        let interest = V2WatchFilter(V2Path(.keys, "/a".utf8), isRecursive: true)
+        let interest = V2WatchFilter(V2Path(.keys, text: "/a".utf8), isRecursive: true)
         let need = V2AccessRequirement(
-            V2Path(.keys, "/a".utf8), endsWithSlash: false, isWriting: false, isRecursive: true)
+            V2Path(.keys, text: "/a".utf8), endsWithSlash: false, isWriting: false,
+            isRecursive: true)
         let refusal = try rig.router.v2.begin(
             interest, need, by: Self.nobody, from: 0, isStream: true, begin: { _, _ in },
             send: { _ in true }, end: { ends += 1 })

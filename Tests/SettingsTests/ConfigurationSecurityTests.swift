@@ -75,7 +75,7 @@ import Testing
 
     @Test("secrets: a new flag that takes free text is hidden")
     func hiddenByDefault() {
-        let flag = Flag("martlet-new", default: "", .other, .anyText, "")
+        let flag = Flag("martlet-new", default: "", group: .other, value: .anyText, help: "")
         #expect(flag.shown("value") == Flag.redacted)
     }
 

@@ -32,7 +32,8 @@ struct HTTPReuseTests {
         -> Bool
     {
         let request = HTTPClient.Request(
-            method, "/", headers: [(header, "*")], body: [], timeoutsMax: 1, bytesMax: nil)
+            method: method, path: "/", headers: [(header, "*")], body: [], timeoutsMax: 1,
+            bytesMax: nil)
         return HTTPConnectionPool.mayReuse(for: request, age: .seconds(age), idle: .seconds(idle))
     }
 

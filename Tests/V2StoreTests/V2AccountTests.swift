@@ -25,14 +25,14 @@ import Testing
     private func change(
         _ account: V2Account, _ json: String, by login: V2Login?
     ) throws -> V2Response {
-        var command = V2Command(.put, account)
+        var command = V2Command(.put, account: account)
         command.value = Bytes(Array(json.utf8))
         command.login = login
         return try V2Response(decoding: rig.run(.v2(command)))
     }
 
     private func put(by login: V2Login?) throws -> V2Response {
-        var command = V2Command(.put, V2Path(.keys, "/a".utf8))
+        var command = V2Command(.put, path: V2Path(.keys, text: "/a".utf8))
         command.login = login
         return try V2Response(decoding: rig.run(.v2(command)))
     }
@@ -61,7 +61,7 @@ import Testing
         func refusal(
             _ path: String, _ edit: (inout V2Command) -> Void = { _ in }
         ) throws -> V2Error.Code? {
-            var command = V2Command(.put, V2Path(.keys, path.utf8))
+            var command = V2Command(.put, path: V2Path(.keys, text: path.utf8))
             command.previousExists = false
             command.hasDiscoveryToken = true
             edit(&command)
@@ -79,7 +79,7 @@ import Testing
 
     @Test("users of v2: a user command has an empty path, so an older leader changes nothing")
     func olderLeader() throws {
-        var command = V2Command(.put, .user("ann"))
+        var command = V2Command(.put, account: .user("ann"))
         command.login = Self.root
         let sent = try V2Command(decoding: command.encoded())
         #expect(sent == command)
@@ -116,14 +116,14 @@ import Testing
         try rig.run(.auth(.grantRole(AuthUserRoleRequest(user: "root", role: "root"))))
         // Only the root of v2 can clear the way for v3 auth.
         #expect(throws: RequestFailure.self) { try rig.run(.auth(.enable)) }
-        var disable = V2Command(.delete, V2Account.authEnabled)
+        var disable = V2Command(.delete, account: .authEnabled)
         disable.login = Self.root
         try rig.run(.v2(disable))
         try rig.run(.auth(.enable))
         let caller = Caller(name: Array("root".utf8), revision: rig.executor.auth.revision)
-        let enable = V2Command(.put, V2Account.authEnabled)
+        let enable = V2Command(.put, account: .authEnabled)
         #expect(try V2Response(decoding: rig.run(.v2(enable), by: .user(caller))).refusal == nil)
-        let command = V2Command(.put, V2Path(.keys, "/a".utf8))
+        let command = V2Command(.put, path: V2Path(.keys, text: "/a".utf8))
         #expect(try V2Response(decoding: rig.run(.v2(command), by: .user(caller))).error == nil)
         #expect(throws: RequestFailure.self) { try put(by: Self.root) }
     }

@@ -29,7 +29,7 @@ private struct TreeRig {
     )
         throws -> V2Response
     {
-        var command = V2Command(action, V2Path(.keys, path.utf8))
+        var command = V2Command(action, path: V2Path(.keys, text: path.utf8))
         command.time = 1_000_000_000_000
         adjust(&command)
         return try V2Response(decoding: rig.run(.v2(command)))
@@ -43,7 +43,7 @@ private struct TreeRig {
 
     func list(_ path: String = "/") throws -> String {
         let response = try reader.response(
-            at: V2Path(.keys, path.utf8), isRecursive: true, now: 1_000_000_000_000)
+            at: V2Path(.keys, text: path.utf8), isRecursive: true, now: 1_000_000_000_000)
         return String(decoding: response.body.array, as: UTF8.self)
     }
 
@@ -83,7 +83,7 @@ private struct TreeRig {
         // The next leader counts them again.
         let next = V2Tree(tables, removalsMax: 1000)
         let response = try next.run(
-            V2Command(.put, V2Path(.keys, "/b".utf8)), now: Tick(milliseconds: 0))
+            V2Command(.put, path: V2Path(.keys, text: "/b".utf8)), now: Tick(milliseconds: 0))
         #expect(response.index == 6)
         #expect(try tree.rows("v2_event") == 1)
         #expect(throws: V2Failure.self) { try tree.reader.forEachEvent(from: 5) { _ in true } }
@@ -189,7 +189,7 @@ private struct TreeRig {
         _ = try tree.run(.put, "/a") { $0.timeToLive = 100 }
         let next = V2Tree(tree.rig.executor.keys.reader.tree, removalsMax: 1000)
         next.clock.resume(from: tree.rig.executor.v2.clock)
-        let command = V2Command(.expire, V2Path(.keys, names: []))
+        let command = V2Command(.expire, path: V2Path(.keys, names: []))
         for (seconds, isThere) in [(100, true), (102, false)] {
             _ = try next.run(command, now: Tick(milliseconds: UInt64(seconds) * 1000))
             #expect(try tree.list().contains("/a") == isThere, "after \(seconds) s")
@@ -205,7 +205,7 @@ private struct TreeRig {
         tree.pass(seconds: 60)
         _ = try tree.run(.put, "/b")
         let next = V2Tree(tree.rig.executor.keys.reader.tree, removalsMax: 1000)
-        var command = V2Command(.expire, V2Path(.keys, names: []))
+        var command = V2Command(.expire, path: V2Path(.keys, names: []))
         // Its wall clock is an hour late.
         command.time = 1_000_000_000_000 - 3_600_000_000_000
         for (seconds, isThere) in [(0, true), (39, true), (41, false)] {
@@ -254,13 +254,13 @@ private struct TreeRig {
             }
         }
         func response(_ path: String, isCurrent: Bool = true) throws -> V2Response? {
-            try tree.reader.fastPathResponse(at: V2Path(.keys, path.utf8)) { isCurrent }
+            try tree.reader.fastPathResponse(at: V2Path(.keys, text: path.utf8)) { isCurrent }
         }
         for path in plain {
             #expect(
                 try response(path)
                     == tree.reader.response(
-                        at: V2Path(.keys, path.utf8), isRecursive: false, now: 0))
+                        at: V2Path(.keys, text: path.utf8), isRecursive: false, now: 0))
         }
         let escaped = #"é\u003c\u2028\"🎈\n\ufffd\ufffd\ufffd"#
         let value = "\"value\":\"\(String(repeating: escaped, count: 400))\""

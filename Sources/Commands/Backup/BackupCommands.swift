@@ -51,7 +51,7 @@ struct BackupCommands {
             usage: "backup \(name) DIR|s3://BUCKET/PREFIX", purpose: purpose, summary: summary,
             fileCount: 1,
             flags: [
-                CommandFlag("timeline", default: "", "The only timeline to look at."),
+                CommandFlag("timeline", default: "", help: "The only timeline to look at."),
                 OutputFormat.flag,
             ] + BackupSource.flags)
         return Command(words: ["backup", name], spec: form) { (flags) throws(CommandError) in

@@ -13,13 +13,14 @@ internal import Settings
 struct BackupSource {
     static let keyFlag = CommandFlag(
         "recovery-key-file", default: "",
-        "File with the key of encrypted backups, or - for standard input. Defaults to \(variable), "
+        help:
+            "File with the key of encrypted backups, or - for standard input. Defaults to \(variable), "
             + "and to the keys of a member on this machine.")
     static let flags = [
         keyFlag,
         CommandFlag(
             "allow-plain", default: "false",
-            "Read the plain archive, or a file that the recovery key does not authenticate."),
+            help: "Read the plain archive, or a file that the recovery key does not authenticate."),
     ]
     private static let variable = "MARTLET_RECOVERY_KEY"
 

@@ -59,7 +59,7 @@ struct ClusterArchiveCommands {
         _ run: @escaping @Sendable (ClusterArchiveCommands) throws(CommandError) -> Void
     ) -> Command {
         let waitFlags = wait.map {
-            [CommandFlag("wait", default: $0, "How long to wait for the archive.")]
+            [CommandFlag("wait", default: $0, help: "How long to wait for the archive.")]
         }
         let form = CommandSpec(
             usage: "backup \(usage)", purpose: purpose,

@@ -11,7 +11,7 @@ internal import Offline
 internal import Transport
 
 struct ConfigClient {
-    static let yesFlag = CommandFlag("yes", default: "false", "Do not ask for confirmation.")
+    static let yesFlag = CommandFlag("yes", default: "false", help: "Do not ask for confirmation.")
 
     private let client: ClusterClient
 

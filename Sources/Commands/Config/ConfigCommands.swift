@@ -31,7 +31,8 @@ enum ConfigCommands {
                 flags: [
                     CommandFlag(
                         "send-credentials", default: "false",
-                        "Store this shell's AWS access key, region, endpoint and CA bundle on all members."
+                        help:
+                            "Store this shell's AWS access key, region, endpoint and CA bundle on all members."
                     ),
                     ConfigClient.yesFlag,
                 ] + EndpointFlags.all),

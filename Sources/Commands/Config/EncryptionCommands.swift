@@ -21,9 +21,9 @@ enum EncryptionCommands {
                 flags: [
                     CommandFlag(
                         "rotate", default: "false",
-                        "Replace the recovery key. The new one also opens older backups."),
+                        help: "Replace the recovery key. The new one also opens older backups."),
                     CommandFlag(
-                        "off", default: "false", "Write plain backups again, in any cluster."),
+                        "off", default: "false", help: "Write plain backups again, in any cluster."),
                     ConfigClient.yesFlag,
                 ] + EndpointFlags.all),
             run: encrypt),

@@ -49,21 +49,23 @@ struct ProcessSettings: SettingsSource {
             next.problems.append(
                 RestartProblem(
                     .unverified,
-                    "systemd cannot be asked about \(name): check that D-Bus is installed and running"
+                    text:
+                        "systemd cannot be asked about \(name): check that D-Bus is installed and running"
                 ))
         }
         if let program, access(program, X_OK) != 0 {
             next.problems.append(
-                RestartProblem(.configuration, "\(program) is missing or not executable"))
+                RestartProblem(.configuration, text: "\(program) is missing or not executable"))
         }
         if pipedText != nil {
             next.problems.append(
-                RestartProblem(.unverified, "--config-file is not a file that can be read again"))
+                RestartProblem(
+                    .unverified, text: "--config-file is not a file that can be read again"))
         }
         if Configuration.absolutePath(".") != directory {
             next.problems.append(
                 RestartProblem(
-                    .unverified, "the working directory \(directory) was moved or deleted"))
+                    .unverified, text: "the working directory \(directory) was moved or deleted"))
         }
         do throws(ConfigurationError) {
             let outcome = try Configuration.load(
@@ -77,7 +79,7 @@ struct ProcessSettings: SettingsSource {
             }
             next.configuration = configuration
         } catch {
-            next.problems.append(RestartProblem(.configuration, Self.publicText(of: error)))
+            next.problems.append(RestartProblem(.configuration, text: Self.publicText(of: error)))
         }
         return next
     }
@@ -115,7 +117,7 @@ struct ProcessSettings: SettingsSource {
         if arguments.starts(with: lists[0]) {
             return lists[1] + arguments.dropFirst(lists[0].count)
         }
-        next.problems.append(RestartProblem(.unverified, "DAEMON_ARGS has changed"))
+        next.problems.append(RestartProblem(.unverified, text: "DAEMON_ARGS has changed"))
         return arguments
     }
 }

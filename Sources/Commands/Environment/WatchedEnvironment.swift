@@ -81,7 +81,8 @@ struct WatchedEnvironment: Sendable {
         for file in files {
             before.merge(file.variables ?? [:]) { $1 }
             if file.variables == nil, !paths.contains(file.path) {
-                next.problems.append(RestartProblem(.unverified, "\(file.path) is no longer read"))
+                next.problems.append(
+                    RestartProblem(.unverified, text: "\(file.path) is no longer read"))
             }
         }
         for path in paths {
@@ -100,7 +101,8 @@ struct WatchedEnvironment: Sendable {
             {
                 next.problems.append(
                     RestartProblem(
-                        .unverified, "\(file.path) may have changed, and the member cannot read it")
+                        .unverified,
+                        text: "\(file.path) may have changed, and the member cannot read it")
                 )
             }
         }
@@ -110,7 +112,8 @@ struct WatchedEnvironment: Sendable {
                 next.environment[name] = after[name]
             } else {
                 next.problems.append(
-                    RestartProblem(.unverified, "\(name) was edited, but is also set elsewhere"))
+                    RestartProblem(
+                        .unverified, text: "\(name) was edited, but is also set elsewhere"))
             }
         }
         return next
@@ -121,9 +124,10 @@ struct WatchedEnvironment: Sendable {
         guard current.errors.allSatisfy(file.errors.contains) else {
             return RestartProblem(
                 isService ? .configuration : .unverified,
-                "\(file.path) has a line that systemd would misread: see \"martlet check\"")
+                text: "\(file.path) has a line that systemd would misread: see \"martlet check\"")
         }
         guard current.hasCarriageReturns, !file.hasCarriageReturns, !isService else { return nil }
-        return RestartProblem(.configuration, "\(file.path) now has CR line ends: save it with LF")
+        return RestartProblem(
+            .configuration, text: "\(file.path) now has CR line ends: save it with LF")
     }
 }

@@ -20,10 +20,12 @@ enum DiffCommand {
             fileCount: 1, takesMoreFiles: true,
             flags: [
                 CommandFlag(
-                    "from", default: "", "The earlier point: \(HistoryPoint.acceptedFormats)."),
+                    "from", default: "", help: "The earlier point: \(HistoryPoint.acceptedFormats)."
+                ),
                 CommandFlag(
-                    "to", default: "", "The later point. Defaults to the cluster's present state."),
-                CommandFlag("source", default: "", HistorySession.sourceHelp),
+                    "to", default: "",
+                    help: "The later point. Defaults to the cluster's present state."),
+                CommandFlag("source", default: "", help: HistorySession.sourceHelp),
                 HistorySession.namespaceFlag, ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + BackupSource.flags + EndpointFlags.all),
         run: run)

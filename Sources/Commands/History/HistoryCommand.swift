@@ -22,8 +22,8 @@ struct HistoryCommand {
             flags: [
                 CommandFlag(
                     "since", default: "1h",
-                    "Where the list starts: \(HistoryPoint.acceptedFormats)."),
-                CommandFlag("source", default: "", HistorySession.sourceHelp),
+                    help: "Where the list starts: \(HistoryPoint.acceptedFormats)."),
+                CommandFlag("source", default: "", help: HistorySession.sourceHelp),
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + BackupSource.flags + EndpointFlags.all)
     ) { (flags) throws(CommandError) in

@@ -29,7 +29,7 @@ final class HistorySession {
         + "By default, the cluster's history is used where it reaches, and otherwise its archive."
     static let namespaceFlag = CommandFlag(
         "namespace", short: "n", default: "",
-        "Only this Kubernetes namespace, and the objects in it.")
+        help: "Only this Kubernetes namespace, and the objects in it.")
     /// How many times, at one-second intervals, to poll for the archive to catch up with a compaction.
     private static let archivePollsMax = 15
     /// The tolerated clock skew between members, plus one second each for rounding and request latency.

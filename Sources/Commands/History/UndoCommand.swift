@@ -26,27 +26,32 @@ struct UndoCommand {
             flags: [
                 CommandFlag(
                     "to", default: "",
-                    "The point to return to: \(HistoryPoint.acceptedFormats). Optional for a file."),
-                CommandFlag("from", default: "", HistorySession.sourceHelp),
+                    help:
+                        "The point to return to: \(HistoryPoint.acceptedFormats). Optional for a file."
+                ),
+                CommandFlag("from", default: "", help: HistorySession.sourceHelp),
                 CommandFlag(
-                    "deleted-only", default: "false", "Only recreate keys that do not exist now."),
+                    "deleted-only", default: "false",
+                    help: "Only recreate keys that do not exist now."),
                 HistorySession.namespaceFlag,
                 CommandFlag(
                     "expired-leases", default: "skip",
-                    "For keys whose lease is gone: \"skip\" them, or \"detach\" to restore them without a lease."
+                    help:
+                        "For keys whose lease is gone: \"skip\" them, or \"detach\" to restore them without a lease."
                 ),
                 CommandFlag(
                     "force", default: "false",
-                    "Also delete and overwrite keys that have a live lease, finalizers or unreadable metadata."
+                    help:
+                        "Also delete and overwrite keys that have a live lease, finalizers or unreadable metadata."
                 ),
                 CommandFlag(
-                    "dry-run", default: "false", "Print the whole plan, and change nothing."),
-                CommandFlag("yes", short: "y", default: "false", "Do not ask."),
+                    "dry-run", default: "false", help: "Print the whole plan, and change nothing."),
+                CommandFlag("yes", short: "y", default: "false", help: "Do not ask."),
                 CommandFlag(
-                    "resume", default: "", "Continue an interrupted undo from its plan file."),
+                    "resume", default: "", help: "Continue an interrupted undo from its plan file."),
                 CommandFlag(
                     "reverse", default: "",
-                    "Undo an earlier undo from its plan file, also after a compaction."),
+                    help: "Undo an earlier undo from its plan file, also after a compaction."),
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + BackupSource.flags + EndpointFlags.all),
         run: run)

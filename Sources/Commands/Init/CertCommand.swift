@@ -13,7 +13,7 @@ enum CertCommand {
     static let all = [list, renew, addMember, addClient, RotateCACommand.command]
 
     static let folderFlag = CommandFlag(
-        "dir", default: ".", "Directory that \"martlet init\" wrote.")
+        "dir", default: ".", help: "Directory that \"martlet init\" wrote.")
 
     // MARK: list
 

@@ -23,18 +23,19 @@ enum InitCommand {
             flags: [
                 CommandFlag(
                     "members", default: "", isList: true,
-                    "NAME=HOST of each member. HOST:PORT uses PORT for clients and the next two for peers and "
+                    help:
+                        "NAME=HOST of each member. HOST:PORT uses PORT for clients and the next two for peers and "
                         + "metrics, and HOST:PORT:PORT:PORT sets all three. The defaults are 2379, 2380 and 2381."
                 ),
-                CommandFlag("out", default: "", "Directory to create."), hostsFlag, daysFlag,
+                CommandFlag("out", default: "", help: "Directory to create."), hostsFlag, daysFlag,
             ]),
         run: run)
 
     static let hostsFlag = CommandFlag(
         "san", default: "", isList: true,
-        "More host names or addresses for members' certificates, such as a load balancer's.")
+        help: "More host names or addresses for members' certificates, such as a load balancer's.")
     static let daysFlag = CommandFlag(
-        "days", default: "730", "Validity of the certificates in days.")
+        "days", default: "730", help: "Validity of the certificates in days.")
 
     static func hosts(_ flags: CommandFlags) throws(CommandError) -> [String] {
         try MemberSeeds.words(of: flags.text("san")).map { (word) throws(CommandError) in

@@ -24,13 +24,13 @@ enum RotateCACommand {
                 CertCommand.folderFlag, InitCommand.daysFlag,
                 CommandFlag(
                     "clients-updated", default: "false",
-                    "Confirms that all clients use the previous step's files."),
+                    help: "Confirms that all clients use the previous step's files."),
                 CommandFlag(
                     "new-client-keys", default: "false",
-                    "With \"issue\", also replace the clients' keys, as after a leak."),
+                    help: "With \"issue\", also replace the clients' keys, as after a leak."),
                 CommandFlag(
                     "endpoints", default: "",
-                    "Client URLs of members. Defaults to those in their folders."),
+                    help: "Client URLs of members. Defaults to those in their folders."),
             ]),
         run: run)
 

@@ -28,8 +28,8 @@ enum AdoptCommand {
                 ManagedHost.dirFlag,
                 CommandFlag(
                     "endpoints", default: "",
-                    "With DIR, client URLs of members. Defaults to those in its folders."),
-                CommandFlag("wait", default: "5m", "How long to wait for the members."),
+                    help: "With DIR, client URLs of members. Defaults to those in its folders."),
+                CommandFlag("wait", default: "5m", help: "How long to wait for the members."),
             ]),
         run: run)
 

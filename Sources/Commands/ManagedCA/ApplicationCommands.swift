@@ -26,12 +26,14 @@ enum ApplicationCommands {
                 """,
             fileCount: 1,
             flags: [
-                CommandFlag("out", default: "", "Directory to create."),
+                CommandFlag("out", default: "", help: "Directory to create."),
                 CommandFlag(
-                    "ttl", default: "365d", "How long this certificate and each renewed one lasts."),
+                    "ttl", default: "365d",
+                    help: "How long this certificate and each renewed one lasts."),
                 CommandFlag(
                     "prefix", default: "",
-                    "Also create the user NAME, who may use only the keys with this prefix. Needs authentication."
+                    help:
+                        "Also create the user NAME, who may use only the keys with this prefix. Needs authentication."
                 ),
             ] + EndpointFlags.all),
         run: issueOne)
@@ -102,7 +104,8 @@ enum ApplicationCommands {
             flags: [
                 CommandFlag(
                     "endpoints", default: "",
-                    "Client URLs of members, after a move. The members then replace those in DIR/env."
+                    help:
+                        "Client URLs of members, after a move. The members then replace those in DIR/env."
                 )
             ]),
         run: renewOne)

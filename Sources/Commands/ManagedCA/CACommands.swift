@@ -88,13 +88,15 @@ enum CACommands {
             flags: [
                 CommandFlag(
                     "clients-updated", default: "false",
-                    "Confirms that all applications have loaded the files from \"martlet ca renew\"."
+                    help:
+                        "Confirms that all applications have loaded the files from \"martlet ca renew\"."
                 ),
                 CommandFlag(
                     "key-rotated", default: "false",
-                    "With encrypted backups, confirms that \"martlet backup encrypt --rotate\" has just been run."
+                    help:
+                        "With encrypted backups, confirms that \"martlet backup encrypt --rotate\" has just been run."
                 ),
-                CommandFlag("wait", default: "1m", "How long to wait for the members."),
+                CommandFlag("wait", default: "1m", help: "How long to wait for the members."),
             ] + EndpointFlags.all),
         run: rotateCA)
 

@@ -31,17 +31,19 @@ enum ClusterRestoreCommand {
             flags: [
                 CommandFlag(
                     "from", default: "",
-                    "s3://BUCKET/PREFIX or the directory of the backups, or a scheduled backup there."
+                    help:
+                        "s3://BUCKET/PREFIX or the directory of the backups, or a scheduled backup there."
                 ),
                 CommandFlag(
                     "replace", default: "false",
-                    "The old cluster is gone, and this one takes its place."),
+                    help: "The old cluster is gone, and this one takes its place."),
                 CommandFlag(
                     "copy", default: "false",
-                    "This is a rehearsal or a copy, and the old cluster may go on."),
+                    help: "This is a rehearsal or a copy, and the old cluster may go on."),
                 CommandFlag(
                     "to", default: "",
-                    "The point to restore: \(HistoryPoint.acceptedFormats). Defaults to the newest."
+                    help:
+                        "The point to restore: \(HistoryPoint.acceptedFormats). Defaults to the newest."
                 ),
                 ArchiveCatalog.timelineFlag, BackupSource.keyFlag, ConfigClient.yesFlag,
             ] + ManagedHost.flags + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount)),
@@ -123,7 +125,7 @@ enum ClusterRestoreCommand {
         let plan = try host.plan(flags, name: configuration.name, detected: HostAddresses.reachable)
         try host.checkPorts(of: plan, besides: configuration)
         let hosts = plan.hosts + (try InitCommand.hosts(flags))
-        let lost = try LostCluster(flags, source)
+        let lost = try LostCluster(flags: flags, source: source)
         guard !lost.record.ca.isEmpty else {
             throw .refused(
                 "the cluster did not manage its CA, so use \"martlet snapshot restore\": see Backup.md"

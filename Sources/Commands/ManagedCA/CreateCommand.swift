@@ -28,7 +28,8 @@ enum CreateCommand {
             fileCount: 0,
             flags: ManagedHost.flags + [
                 CommandFlag(
-                    "data-dir", default: "", "Data directory of the node, if no settings name it."),
+                    "data-dir", default: "",
+                    help: "Data directory of the node, if no settings name it."),
                 ConfigClient.yesFlag,
             ]),
         run: run)

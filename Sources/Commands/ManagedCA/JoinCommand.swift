@@ -29,10 +29,12 @@ enum JoinCommand {
                 """,
             fileCount: 1,
             flags: [
-                CommandFlag("token", default: "", "The token from \"martlet token create\"."),
+                CommandFlag("token", default: "", help: "The token from \"martlet token create\"."),
                 CommandFlag(
-                    "token-file", default: "", "File with the token, or - for standard input."),
-                CommandFlag("replace", default: "", "Name of a dead member, which is removed."),
+                    "token-file", default: "", help: "File with the token, or - for standard input."
+                ),
+                CommandFlag(
+                    "replace", default: "", help: "Name of a dead member, which is removed."),
             ] + ManagedHost.flags),
         run: run)
 

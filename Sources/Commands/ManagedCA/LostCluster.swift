@@ -27,7 +27,7 @@ struct LostCluster {
 
     private static let connectNanoseconds: UInt64 = 6_000_000_000
 
-    init(_ flags: CommandFlags, _ source: BackupSource) throws(CommandError) {
+    init(flags: CommandFlags, source: BackupSource) throws(CommandError) {
         let from = flags.text("from")
         let last = String(from.split(separator: "/").last ?? "")
         let named = BackupName(last) == nil ? nil : last

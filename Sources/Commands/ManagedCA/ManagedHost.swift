@@ -16,16 +16,18 @@ internal import Transport
 struct ManagedHost {
     static let dirFlag = CommandFlag(
         "dir", default: "",
-        "Keep the settings, certificates and data in this directory, and leave the systemd service alone."
+        help:
+            "Keep the settings, certificates and data in this directory, and leave the systemd service alone."
     )
     static let flags = [
-        CommandFlag("name", default: "", "The member's name. Defaults to this host's."),
+        CommandFlag("name", default: "", help: "The member's name. Defaults to this host's."),
         CommandFlag(
             "address", default: "",
-            "HOST at which others reach this host, or HOST:PORT with the client port; peers and metrics use the "
+            help:
+                "HOST at which others reach this host, or HOST:PORT with the client port; peers and metrics use the "
                 + "next two."),
         InitCommand.hostsFlag, dirFlag,
-        CommandFlag("wait", default: "30m", "How long to wait until the member serves."),
+        CommandFlag("wait", default: "30m", help: "How long to wait until the member serves."),
     ]
 
     private static let unit = "martlet.service"

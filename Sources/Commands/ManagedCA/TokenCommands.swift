@@ -22,8 +22,8 @@ enum TokenCommands {
                 """,
             fileCount: 0,
             flags: [
-                CommandFlag("ttl", default: "1h", "How long the token is valid, at most 7d."),
-                CommandFlag("uses", default: "1", "How many hosts may join with it."),
+                CommandFlag("ttl", default: "1h", help: "How long the token is valid, at most 7d."),
+                CommandFlag("uses", default: "1", help: "How many hosts may join with it."),
                 OutputFormat.flag,
             ] + EndpointFlags.all),
         run: createOne)

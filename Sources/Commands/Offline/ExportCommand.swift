@@ -28,11 +28,12 @@ enum ExportCommand {
                 """,
             fileCount: 1, takesMoreFiles: true,
             flags: [
-                CommandFlag("output", default: "", "Output file. It must not exist yet."),
-                CommandFlag("v2", default: "false", "Export only the API v2 keys, as JSON."),
+                CommandFlag("output", default: "", help: "Output file. It must not exist yet."),
+                CommandFlag("v2", default: "false", help: "Export only the API v2 keys, as JSON."),
                 CommandFlag(
                     "to", default: "",
-                    "The point of a continuous backup: \(HistoryPoint.acceptedFormats), or \"now\"."
+                    help:
+                        "The point of a continuous backup: \(HistoryPoint.acceptedFormats), or \"now\"."
                 ),
                 ArchiveCatalog.timelineFlag, ImportCommand.logFolder,
             ] + BackupSource.flags + KineOptions.flags),

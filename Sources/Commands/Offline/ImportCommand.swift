@@ -33,7 +33,7 @@ enum ImportCommand {
 
     /// Shared by import and export.
     static let logFolder = CommandFlag(
-        "source-wal-dir", default: "", "etcd's WAL directory, if it is not member/wal.")
+        "source-wal-dir", default: "", help: "etcd's WAL directory, if it is not member/wal.")
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
         let plan = try StorePlan(flags)

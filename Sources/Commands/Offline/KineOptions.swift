@@ -17,19 +17,22 @@ struct KineOptions {
     static let flags = [
         CommandFlag(
             "dry-run", default: "false",
-            "k8s-dqlite and kine: only report the contents, any corruption and the estimated import time."
+            help:
+                "k8s-dqlite and kine: only report the contents, any corruption and the estimated import time."
         ),
         CommandFlag(
             "history", default: "false",
-            "k8s-dqlite and kine: import all remaining history, not only the current keys."
+            help: "k8s-dqlite and kine: import all remaining history, not only the current keys."
         ),
         CommandFlag(
             "accept-loss", default: "false",
-            "k8s-dqlite and kine: if the source is corrupt, import what is readable and accept the data loss."
+            help:
+                "k8s-dqlite and kine: if the source is corrupt, import what is readable and accept the data loss."
         ),
         CommandFlag(
             "at-revision", default: "",
-            "k8s-dqlite and kine: import the keys as of this revision, if the source still has it."
+            help:
+                "k8s-dqlite and kine: import the keys as of this revision, if the source still has it."
         ),
     ]
 

@@ -24,10 +24,11 @@ enum RecoverCommand {
             fileCount: 0,
             flags: [
                 CommandFlag(
-                    "yes", default: "false", "Do not ask for confirmation."),
+                    "yes", default: "false", help: "Do not ask for confirmation."),
                 CommandFlag(
                     "dry-run", default: "false",
-                    "Only report what the directory holds. Run this on each surviving member."),
+                    help: "Only report what the directory holds. Run this on each surviving member."
+                ),
             ] + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount),
             shared: ["data-dir", "wal-dir", "name", "initial-advertise-peer-urls"]),
         run: run)
@@ -38,7 +39,7 @@ enum RecoverCommand {
         let isDryRun = try flags.boolean("dry-run")
         var isConfirmed = try flags.boolean("yes")
         let path = try DefaultDataDirectory.path(configuration)
-        if let survivor = try EtcdSurvivor(path, configuration) {
+        if let survivor = try EtcdSurvivor(path: path, configuration: configuration) {
             Console.printLine(survivor.report)
             guard !isDryRun else { return }
             isConfirmed =

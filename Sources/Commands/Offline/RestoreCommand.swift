@@ -24,10 +24,12 @@ enum RestoreCommand {
         fileCount: 0, takesMoreFiles: true,
         flags: [
             CommandFlag(
-                "from", default: "", "Directory or s3://BUCKET/PREFIX of a continuous backup."),
+                "from", default: "", help: "Directory or s3://BUCKET/PREFIX of a continuous backup."
+            ),
             CommandFlag(
                 "to", default: "",
-                "The point to restore from it: \(HistoryPoint.acceptedFormats). Defaults to the newest."
+                help:
+                    "The point to restore from it: \(HistoryPoint.acceptedFormats). Defaults to the newest."
             ),
             ArchiveCatalog.timelineFlag, skipHashCheck, OutputFormat.flag,
         ] + BackupSource.flags + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount),
@@ -86,5 +88,5 @@ enum RestoreCommand {
     /// Shared by restore and import.
     static let skipHashCheck = CommandFlag(
         "skip-hash-check", default: "false",
-        "Accept a file whose trailing checksum is missing or wrong.")
+        help: "Accept a file whose trailing checksum is missing or wrong.")
 }

@@ -19,7 +19,7 @@ enum SnapshotStatusCommand {
             flags: [
                 CommandFlag(
                     "write-out", short: "w", default: "simple",
-                    "Output format: simple, table or json."), BackupSource.keyFlag,
+                    help: "Output format: simple, table or json."), BackupSource.keyFlag,
             ]),
         run: run)
 

@@ -10,7 +10,7 @@ internal import Server
 enum QuotaCommands {
     private static let eachChild = CommandFlag(
         "each-child", default: "false",
-        "The rule limits each child of PREFIX separately; a child ends at the next \"/\".")
+        help: "The rule limits each child of PREFIX separately; a child ends at the next \"/\".")
     private static let connecting =
         "Flags default to etcdctl's environment variables, such as ETCDCTL_ENDPOINTS."
 
@@ -28,15 +28,18 @@ enum QuotaCommands {
                 fileCount: 1,
                 flags: [
                     CommandFlag(
-                        "current-bytes", default: "", "Maximum size of the current values."),
+                        "current-bytes", default: "", help: "Maximum size of the current values."),
                     CommandFlag(
                         "bytes", default: "",
-                        "Maximum size of the current values and the history that is not compacted."),
+                        help:
+                            "Maximum size of the current values and the history that is not compacted."
+                    ),
                     CommandFlag(
                         "soft-bytes", default: "",
-                        "Like --bytes, but applies only while the store uses more than half of its quota."
+                        help:
+                            "Like --bytes, but applies only while the store uses more than half of its quota."
                     ),
-                    CommandFlag("keys", default: "", "Maximum number of keys."), eachChild,
+                    CommandFlag("keys", default: "", help: "Maximum number of keys."), eachChild,
                 ] + EndpointFlags.all),
             run: set),
         Command(
@@ -49,7 +52,7 @@ enum QuotaCommands {
                 flags: [
                     CommandFlag(
                         "lines", default: "10",
-                        "Number of children to show for each rule, the fullest first."),
+                        help: "Number of children to show for each rule, the fullest first."),
                     OutputFormat.flag,
                 ] + EndpointFlags.all),
             run: list),

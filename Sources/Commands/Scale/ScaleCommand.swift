@@ -22,7 +22,8 @@ enum ScaleCommand {
                 """,
             fileCount: 1,
             flags: [
-                CommandFlag("dry-run", default: "false", "Only show which members would leave."),
+                CommandFlag(
+                    "dry-run", default: "false", help: "Only show which members would leave."),
                 MembersCommand.wait("1m"),
             ] + EndpointFlags.all, shared: MembersCommand.shared),
         run: run)

@@ -36,7 +36,7 @@ struct ServiceCheck {
     }
 
     /// Nil unless the member is run by a systemd service.
-    init?(_ member: LocalMember, _ configuration: Configuration) {
+    init?(member: LocalMember, configuration: Configuration) {
         guard let service = member.service else { return nil }
         user = service.user
         unit = member.unit

@@ -74,15 +74,16 @@ struct UnitCheck: Sendable {
         case "enabled": return nil
         case "disabled" where isWanted, "linked" where isWanted:
             return RestartProblem(
-                .unverified, "\(name) is not enabled, so it depends on another unit: \(fix)")
+                .unverified, text: "\(name) is not enabled, so it depends on another unit: \(fix)")
         case "disabled", "linked", "linked-runtime", "enabled-runtime":
             return RestartProblem(
-                .configuration, "\(name) is \(state), so it would not start after a reboot: \(fix)")
+                .configuration,
+                text: "\(name) is \(state), so it would not start after a reboot: \(fix)")
         case "static" where isWanted, "indirect" where isWanted, "generated" where isWanted:
             return nil
         default:
             return RestartProblem(
-                .unverified, "systemd does not report that \(name) starts after a reboot")
+                .unverified, text: "systemd does not report that \(name) starts after a reboot")
         }
     }
 
@@ -90,9 +91,11 @@ struct UnitCheck: Sendable {
     func problems(since started: UnitCheck?) -> [RestartProblem] {
         var certain = errors
         if unit.user != started?.unit.user, let userError { certain.append(userError) }
-        guard certain.isEmpty else { return certain.map { RestartProblem(.configuration, $0) } }
+        guard certain.isEmpty else {
+            return certain.map { RestartProblem(.configuration, text: $0) }
+        }
         let doubt = pendingEdit ?? change(since: started)
-        return [bootProblem, doubt.map { RestartProblem(.unverified, $0) }].compactMap { $0 }
+        return [bootProblem, doubt.map { RestartProblem(.unverified, text: $0) }].compactMap { $0 }
     }
 
     private func change(since started: UnitCheck?) -> String? {

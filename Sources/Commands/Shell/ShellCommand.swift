@@ -40,15 +40,18 @@ enum ShellCommand {
         [
             CommandFlag(
                 "servers", short: "s", default: "",
-                "Comma-separated node addresses, or file://cluster.yaml. Replaces --endpoints."),
+                help:
+                    "Comma-separated node addresses, or file://cluster.yaml. Replaces --endpoints."),
             CommandFlag(
-                "format", short: "f", default: "tabular", "Output format: tabular, json or csv."),
+                "format", short: "f", default: "tabular",
+                help: "Output format: tabular, json or csv."),
             CommandFlag(
                 "timeout", default: "10000",
-                "Timeout for each command in milliseconds, at most 60000."),
+                help: "Timeout for each command in milliseconds, at most 60000."),
             CommandFlag(
                 "local", default: "false",
-                "Read the member's local, possibly stale data without a leader. By default, reads are linearizable."
+                help:
+                    "Read the member's local, possibly stale data without a leader. By default, reads are linearizable."
             ),
         ] + EndpointFlags.all
 

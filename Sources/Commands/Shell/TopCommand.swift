@@ -19,8 +19,9 @@ enum TopCommand {
                 """,
             fileCount: 0,
             flags: [
-                CommandFlag("interval", default: "5", "Refresh interval in seconds."),
-                CommandFlag("lines", default: "15", "Number of prefixes and clients to show."),
+                CommandFlag("interval", default: "5", help: "Refresh interval in seconds."),
+                CommandFlag(
+                    "lines", default: "15", help: "Number of prefixes and clients to show."),
             ] + ShellCommand.flags),
         run: run)
 

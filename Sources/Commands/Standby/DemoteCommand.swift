@@ -21,7 +21,7 @@ enum DemoteCommand {
             flags: [
                 CommandFlag(
                     "cancel", default: "false",
-                    "Accept writes again. Only if no standby was promoted."),
+                    help: "Accept writes again. Only if no standby was promoted."),
                 StandbyClient.yesFlag,
             ] + EndpointFlags.all),
         run: run)

@@ -27,29 +27,36 @@ enum PromoteCommand {
             flags: [
                 CommandFlag(
                     "dry-run", default: "false",
-                    "Only compare with the source, copy its users, and list what would fail after the promotion."
+                    help:
+                        "Only compare with the source, copy its users, and list what would fail after the promotion."
                 ),
                 CommandFlag(
                     "quiet-period", default: "15s",
-                    "How long the source must have no direct writes; at most 10m. Unless given, it is 1m while the "
+                    help:
+                        "How long the source must have no direct writes; at most 10m. Unless given, it is 1m while the "
                         + "standby forwards, and otherwise shortened to fit the source's recent writes."
                 ),
                 CommandFlag(
                     "renewal-interval", default: "0s",
-                    "The longest time between a client's renewals of a lease. Defaults to half of each TTL."
+                    help:
+                        "The longest time between a client's renewals of a lease. Defaults to half of each TTL."
                 ),
                 CommandFlag(
                     "wait", default: "1m",
-                    "The maximum time to wait until all renewals are overdue. While the standby forwards, it also "
+                    help:
+                        "The maximum time to wait until all renewals are overdue. While the standby forwards, it also "
                         + "covers the quiet period, which is then added to its default."
                 ),
                 CommandFlag(
                     "force", default: "false",
-                    "Promote without the source. Its latest writes may be lost, and clients must relist."
+                    help:
+                        "Promote without the source. Its latest writes may be lost, and clients must relist."
                 ),
                 CommandFlag(
                     "bump-revision", default: "\(RevisionBump.advisedAmount)",
-                    "With --force, how far to raise the revision past the source's last known one."),
+                    help:
+                        "With --force, how far to raise the revision past the source's last known one."
+                ),
                 StandbyClient.yesFlag,
             ] + EndpointFlags.all),
         run: run)

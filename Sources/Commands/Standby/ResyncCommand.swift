@@ -21,7 +21,7 @@ enum ResyncCommand {
             flags: [
                 CommandFlag(
                     "replace", default: "false",
-                    "Discard the standby's data if the source does not continue it."),
+                    help: "Discard the standby's data if the source does not continue it."),
                 StandbyClient.yesFlag,
             ] + EndpointFlags.all),
         run: run)

@@ -28,19 +28,20 @@ enum RollbackCommand {
             flags: [
                 CommandFlag(
                     "dry-run", default: "false",
-                    "Only check the members, and print how to restore etcd."),
+                    help: "Only check the members, and print how to restore etcd."),
                 CommandFlag(
                     "initial-cluster", default: "",
-                    "With --dry-run, etcd's members as NAME=PEER_URL,... Defaults to the hosts of its client URLs."
+                    help:
+                        "With --dry-run, etcd's members as NAME=PEER_URL,... Defaults to the hosts of its client URLs."
                 ),
                 CommandFlag(
                     "wait", default: "1h",
-                    "The maximum time for the rollback, including the restore."),
+                    help: "The maximum time for the rollback, including the restore."),
                 CommandFlag(
                     "slow-for", default: "30s",
-                    "The maximum time to slow writers so that etcd catches up."),
+                    help: "The maximum time to slow writers so that etcd catches up."),
                 CommandFlag(
-                    "cancel", default: "false", "End a rollback that has not switched yet."),
+                    "cancel", default: "false", help: "End a rollback that has not switched yet."),
                 StandbyClient.yesFlag,
             ] + EndpointFlags.all),
         run: run)

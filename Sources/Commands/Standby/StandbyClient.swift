@@ -10,7 +10,7 @@ internal import Transport
 
 /// Confined to one thread.
 struct StandbyClient {
-    static let yesFlag = CommandFlag("yes", short: "y", default: "false", "Do not ask.")
+    static let yesFlag = CommandFlag("yes", short: "y", default: "false", help: "Do not ask.")
 
     private static let pollMicroseconds: UInt32 = 25_000
 

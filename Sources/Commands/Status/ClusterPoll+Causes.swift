@@ -27,15 +27,16 @@ extension ClusterPoll {
         let text = "\(error)"
         if case .refused(let status) = error {
             let needsLogin = loginErrors.contains { $0.status.message == status.message }
-            return ConnectionFailure(needsLogin ? .login : .other, "\(url): \(text)")
+            return ConnectionFailure(needsLogin ? .login : .other, description: "\(url): \(text)")
         }
         switch fault {
         case .localFile:
             return ConnectionFailure(
-                fault, "a certificate or key of this command cannot be used: \(text)")
-        case .refused: return closedPortCause(at: url, target) ?? ConnectionFailure(fault, text)
+                fault, description: "a certificate or key of this command cannot be used: \(text)")
+        case .refused:
+            return closedPortCause(at: url, target) ?? ConnectionFailure(fault, description: text)
         case .timedOut, .stalled, .unknownName, .lookupTimedOut:
-            return ConnectionFailure(fault, text)
+            return ConnectionFailure(fault, description: text)
         default: return protocolCause(fault, text, at: url, target)
         }
     }
@@ -45,34 +46,38 @@ extension ClusterPoll {
         _ fault: ConnectionFault, _ text: String, at url: EndpointURL, _ target: ClientTarget
     ) -> ConnectionFailure {
         guard let served = target.servedCertificate() else {
-            if fault.isCertificate { return ConnectionFailure(fault, "\(url): \(text)") }
+            if fault.isCertificate {
+                return ConnectionFailure(fault, description: "\(url): \(text)")
+            }
             return ConnectionFailure(
                 .scheme,
-                target.tls != nil
+                description: target.tls != nil
                     ? "\(url) does not speak TLS, or refuses connections"
                     : "\(url) does not speak gRPC, or refuses connections: \(text)")
         }
         guard target.tls != nil else {
-            return ConnectionFailure(.scheme, "\(url) speaks TLS: use https")
+            return ConnectionFailure(.scheme, description: "\(url) speaks TLS: use https")
         }
         let report = CertificateReport(served, use: "server", file: "at \(url)", urls: [url])
-        if let cause = clockCause(report, target) { return ConnectionFailure(.clock, cause) }
+        if let cause = clockCause(report, target) {
+            return ConnectionFailure(.clock, description: cause)
+        }
         if fault == .certificateHost, let mismatch = report.hostMismatchText {
-            return ConnectionFailure(fault, mismatch)
+            return ConnectionFailure(fault, description: mismatch)
         }
         if fault == .untrustedCertificate || fault == .certificateHost {
             let expiry = Units.time(seconds: served.notAfter)
             return ConnectionFailure(
-                fault, "\(url): \(text); its certificate is valid until \(expiry)")
+                fault, description: "\(url): \(text); its certificate is valid until \(expiry)")
         }
         if fault == .scheme {
-            return ConnectionFailure(fault, "\(url) does not speak gRPC: \(text)")
+            return ConnectionFailure(fault, description: "\(url) does not speak gRPC: \(text)")
         }
         // With TLS 1.3 a server rejects the client's certificate only after the handshake, and may just hang up.
         let own = target.tls?.certificateFile ?? ""
         return ConnectionFailure(
             .rejectedCertificate,
-            own.isEmpty
+            description: own.isEmpty
                 ? "\(url) probably needs a client certificate: \(text)"
                 : "\(url) probably rejects the client certificate \(own): \(text)")
     }
@@ -90,14 +95,16 @@ extension ClusterPoll {
         {
             let report = CertificateReport(served, use: "peer", file: "there", urls: [])
             if !report.isValid(at: now), let text = report.expiryText(now: now) {
-                return ConnectionFailure(.untrustedCertificate, "\(start): \(text)")
+                return ConnectionFailure(.untrustedCertificate, description: "\(start): \(text)")
             }
         }
         return isWaitingForCluster(
             at: EndpointURL(scheme: url.scheme, host: url.host, port: 2380), target.tls)
-            ? ConnectionFailure(.starting, "\(start): that member is in no cluster yet")
+            ? ConnectionFailure(
+                .starting, description: "\(start): that member is in no cluster yet")
             : ConnectionFailure(
-                .awaitingQuorum, "\(start): that member is starting, or waiting for a quorum")
+                .awaitingQuorum,
+                description: "\(start): that member is starting, or waiting for a quorum")
     }
 
     /// Whether the member itself says that it has no data and no cluster.

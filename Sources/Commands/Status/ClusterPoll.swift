@@ -49,7 +49,8 @@ struct ClusterPoll {
                 result
                 ?? Survey.Attempt(
                     url: url,
-                    failure: ConnectionFailure(.timedOut, "no response from \(url) in time"))
+                    failure: ConnectionFailure(
+                        .timedOut, description: "no response from \(url) in time"))
             attempt.isGiven = endpoints.urls.contains(url)
             return attempt
         }

@@ -22,9 +22,9 @@ enum EventsCommand {
             flags: [
                 CommandFlag(
                     "since", default: "24h",
-                    "Where the list starts: an age such as 12h or 7d, or a time."),
+                    help: "Where the list starts: an age such as 12h or 7d, or a time."),
                 OutputFormat.flag,
-                CommandFlag("timeout", default: "3s", "How long to wait for the members."),
+                CommandFlag("timeout", default: "3s", help: "How long to wait for the members."),
             ] + EndpointFlags.all),
         run: run)
 

@@ -28,21 +28,25 @@ enum StatusCommand {
                 OutputFormat.flag,
                 CommandFlag(
                     "timeout", default: "2s",
-                    "Time within which the command finishes, or each request of --can-stop."),
+                    help: "Time within which the command finishes, or each request of --can-stop."),
                 CommandFlag(
                     "ignore", default: "", isList: true,
-                    "Comma-separated findings to leave out, such as no-backups."),
+                    help: "Comma-separated findings to leave out, such as no-backups."),
                 CommandFlag(
                     "can-stop", default: "",
-                    "Name or ID of a member. Exits with 0 if the cluster keeps its quorum without it and it can come "
-                        + "back, 2 if not, 3 on an error, and 4 or 5 if an older release or a change hides that."
+                    help:
+                        "Name or ID of a member. Exits with 0 if the cluster keeps its quorum without "
+                        + "it and it can come back, 2 if not, 3 on an error, and 4 or 5 if an older "
+                        + "release or a change hides that."
                 ),
                 CommandFlag(
                     "wait", default: "0s", implied: "5m",
-                    "With --can-stop, how long to wait for a yes; 5m without a value."),
+                    help: "With --can-stop, how long to wait for a yes; 5m without a value."),
                 CommandFlag(
                     "bundle", default: "",
-                    "Write a file for a bug report, without keys, values or secrets. Exits with 1 if it is incomplete."
+                    help:
+                        "Write a file for a bug report, without keys, values or secrets. Exits with 1 "
+                        + "if it is incomplete."
                 ),
             ] + EndpointFlags.all),
         failureStatus: 3, run: run)

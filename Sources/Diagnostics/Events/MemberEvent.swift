@@ -26,7 +26,7 @@ package struct MemberEvent: FieldMessage, Hashable {
     package init() {}
 
     package init(
-        _ kind: String, of member: String, _ text: String, start: Int64 = 0, end: Int64 = 0
+        _ kind: String, of member: String, text: String, start: Int64 = 0, end: Int64 = 0
     ) {
         self.kind = kind
         self.member = member
@@ -35,9 +35,8 @@ package struct MemberEvent: FieldMessage, Hashable {
         self.end = end
     }
 
-    package init(_ kind: Kind, of member: String, _ text: String, start: Int64 = 0, end: Int64 = 0)
-    {
-        self.init(kind.rawValue, of: member, text, start: start, end: end)
+    package init(_ kind: Kind, of member: String, text: String, start: Int64 = 0, end: Int64 = 0) {
+        self.init(kind.rawValue, of: member, text: text, start: start, end: end)
     }
 
     package var isOngoing: Bool { end == 0 }

@@ -55,7 +55,7 @@ package struct RestartProblem: FieldMessage {
 
     private init() {}
 
-    package init(_ cause: Cause, _ text: String, isFileLost: Bool = false) {
+    package init(_ cause: Cause, text: String, isFileLost: Bool = false) {
         self.isFileLost = isFileLost
         // A PEM text in place of a path must not reach the status page, which needs no login.
         let (shown, rest) = text.splitOnce(at: "-----BEGIN")

@@ -21,7 +21,8 @@ extension Survey {
         }
         guard !evidence.isEmpty else { return nil }
         return Finding(
-            .restartUnchecked, .risk, "The next start of a member cannot be verified.",
+            .restartUnchecked, impact: .risk,
+            summary: "The next start of a member cannot be verified.",
             evidence: evidence,
             fix:
                 "Follow the advice above, or undo the change. If it is intended, restart the member while you "
@@ -31,7 +32,8 @@ extension Survey {
     var unfinishedChecks: Finding? {
         guard !unchecked.isEmpty else { return nil }
         return Finding(
-            .restartUnchecked, .risk, "It is not known whether every member could restart.",
+            .restartUnchecked, impact: .risk,
+            summary: "It is not known whether every member could restart.",
             evidence: unchecked.map { "The restart check of \($0) did not finish in time." },
             fix:
                 "Run the command again with a longer --timeout. If that does not help, check the host's disk and DNS."
@@ -49,8 +51,8 @@ extension Survey {
             " If the original file is gone, run \"martlet snapshot save before-repair.db\", and see \"Replace a failed "
             + "member\" in Troubleshooting.md."
         return Finding(
-            .restartBlocked, .degradation,
-            "\(name) is running, but would not come back from a restart.",
+            .restartBlocked, impact: .degradation,
+            summary: "\(name) is running, but would not come back from a restart.",
             evidence: evidence,
             fix: "Keep \(name) running, repair this on its host, and verify the repair with "
                 + "\"martlet status --can-stop \(name.shellWord)\"."
@@ -76,8 +78,9 @@ extension Survey {
         }
         return groups.map { fault, target, evidence in
             Finding(
-                .newConnections, .degradation,
-                "Members are connected, but new connections between them fail: \(fault.label).",
+                .newConnections, impact: .degradation,
+                summary:
+                    "Members are connected, but new connections between them fail: \(fault.label).",
                 evidence: evidence,
                 fix: "Do not restart these members yet. " + fault.advice(forRunningPeer: target))
         }

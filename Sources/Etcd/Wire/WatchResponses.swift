@@ -37,7 +37,7 @@ package struct EncodedEvent: Hashable, Sendable {
     /// - Parameters:
     ///   - kv: The key after the event; for a delete, only key and mod_revision are set (rule W8).
     ///   - previous: The key before the event, for watchers that asked for it.
-    package init(_ type: EventType, _ kv: KeyValueView, previous: KeyValueView?) {
+    package init(type: EventType, kv: KeyValueView, previous: KeyValueView?) {
         let kvSize = kv.bodySize
         let previousSize = previous?.bodySize ?? 0
         var body = WireSize.int64(1, Int64(type.rawValue)) + WireSize.lengthDelimited(2, kvSize)

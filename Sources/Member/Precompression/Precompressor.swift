@@ -44,7 +44,9 @@ package final class Precompressor: Sendable {
         queue.withLock { if !$0.isRunning { $0.values.removeAll { !$0.isWaiting } } }
         var added: [WaitingValue] = []
         for index in requests.indices where requests[index].byteCount >= KeyWriter.encodedBytesMin {
-            let values = requests[index].body.largeValues.compactMap { WaitingValue($0, account) }
+            let values = requests[index].body.largeValues.compactMap {
+                WaitingValue(value: $0, account: account)
+            }
             guard !values.isEmpty else { continue }
             requests[index].waitingValues = values
             added += values

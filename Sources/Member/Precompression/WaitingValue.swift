@@ -24,7 +24,7 @@ final class WaitingValue: Sendable {
     private let state = Mutex(State())
 
     /// Returns nil if the account has no space left.
-    init?(_ value: Bytes, _ account: Account) {
+    init?(value: Bytes, account: Account) {
         self.value = value
         self.account = account
         // A failed initializer runs `deinit` too.

@@ -51,7 +51,9 @@ struct ListedRows {
         let record = cursor.record
         let valueCount = request.keysOnly ? 0 : cursor.valueCount
         let empty = UnsafeRawBufferPointer(start: nil, count: 0)
-        let body = KeyValueView(cursor.key, record, empty).bodySize + WireSize.bytes(5, valueCount)
+        let body =
+            KeyValueView(key: cursor.key, record: record, value: empty).bodySize
+            + WireSize.bytes(5, valueCount)
         let size = WireSize.lengthDelimited(2, body)
         guard !request.isInKeyOrder else { return addInOrder(cursor, size: size) }
         if request.sortTarget == .value {

@@ -262,7 +262,8 @@ package final class RangeOperation {
                 return try measureRest(cursor)
             }
             try cursor.withValue { value in
-                writer.appendRangeKV(KeyValueView(cursor.key, cursor.record, value))
+                writer.appendRangeKV(
+                    KeyValueView(key: cursor.key, record: cursor.record, value: value))
             }
             emitted += 1
             guard splits || writer.count <= unsplitBytesMax else { return failAsTooLarge() }
@@ -420,11 +421,11 @@ package final class RangeOperation {
         if request.keysOnly {
             found = try source.withRecord(at: rowRevision) { key, record, _ in
                 let value = UnsafeRawBufferPointer(start: nil, count: 0)
-                writer.appendRangeKV(KeyValueView(key, record, value))
+                writer.appendRangeKV(KeyValueView(key: key, record: record, value: value))
             }
         } else {
             found = try source.withChange(at: rowRevision) { key, record, value in
-                writer.appendRangeKV(KeyValueView(key, record, value))
+                writer.appendRangeKV(KeyValueView(key: key, record: record, value: value))
             }
         }
         rows.advance()

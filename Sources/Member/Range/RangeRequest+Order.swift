@@ -51,7 +51,7 @@ extension RangeRequest {
 extension KeyValueView {
     @inline(__always)
     package init(
-        _ key: UnsafeRawBufferPointer, _ record: KeyRecord, _ value: UnsafeRawBufferPointer
+        key: UnsafeRawBufferPointer, record: KeyRecord, value: UnsafeRawBufferPointer
     ) {
         self.init(
             key: key, createRevision: record.createRevision, modRevision: record.revision.main,

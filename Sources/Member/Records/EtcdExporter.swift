@@ -103,7 +103,9 @@ package final class EtcdExporter {
         var size = WireSize.bytes(1, key.count)
         if change.isLive {
             let nothing = UnsafeRawBufferPointer(start: nil, count: 0)
-            size += KeyValueView(nothing, change, nothing).bodySize + WireSize.bytes(5, valueBytes)
+            size +=
+                KeyValueView(key: nothing, record: change, value: nothing).bodySize
+                + WireSize.bytes(5, valueBytes)
         }
         tree.count(keyBytes: EtcdRevision.bytesCount + (change.isLive ? 0 : 1), valueBytes: size)
         countChange(change.revision)
@@ -115,7 +117,7 @@ package final class EtcdExporter {
     ) {
         record.removeAll()
         if change.isLive {
-            record.keyValueRecord(KeyValueView(key, change, value))
+            record.keyValueRecord(KeyValueView(key: key, record: change, value: value))
         } else {
             record.tombstoneRecord(key: key)
         }

@@ -19,7 +19,7 @@ package final class ChangeHasher {
     ) {
         record.removeAll()
         if change.isLive {
-            record.keyValueRecord(KeyValueView(key, change, value))
+            record.keyValueRecord(KeyValueView(key: key, record: change, value: value))
         } else {
             record.tombstoneRecord(key: key)
         }

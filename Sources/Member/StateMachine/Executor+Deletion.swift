@@ -70,7 +70,7 @@ extension Executor {
             sendHeartbeatsIfDue()
             try storing { () throws(StorageError) in
                 _ = try keys.reader.withChange(at: record.revision) { key, record, value in
-                    writer.appendDeletedKV(KeyValueView(key, record, value))
+                    writer.appendDeletedKV(KeyValueView(key: key, record: record, value: value))
                 }
             }
             guard writer.count <= limits.responseBytesMax else { throw .refused(.responseTooLarge) }

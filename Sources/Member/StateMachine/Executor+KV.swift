@@ -37,7 +37,8 @@ extension Executor {
         try storing { () throws(StorageError) in
             if request.prevKV, let live {
                 _ = try keys.reader.withChange(at: live.revision) { key, record, value in
-                    writer.putResponse(header, previous: KeyValueView(key, record, value))
+                    writer.putResponse(
+                        header, previous: KeyValueView(key: key, record: record, value: value))
                 }
             } else {
                 writer.putResponse(header, previous: nil)

@@ -22,7 +22,7 @@ package struct RequestKind: Equatable, Sendable {
     let operation: ApplyOperation?
     private let traits: Traits
 
-    fileprivate init(_ method: Method?, _ traits: Traits, timed operation: ApplyOperation? = nil) {
+    fileprivate init(_ method: Method?, traits: Traits, timed operation: ApplyOperation? = nil) {
         self.method = method
         self.operation = operation
         self.traits = traits
@@ -52,36 +52,37 @@ package struct RequestKind: Equatable, Sendable {
 extension ReplicaRequest.Body {
     package var kind: RequestKind {
         switch self {
-        case .put: RequestKind(.put, [.logged, .keys], timed: .put)
-        case .deleteRange: RequestKind(.deleteRange, [.logged, .keys], timed: .deleteRange)
-        case .txn: RequestKind(.txn, [.logged, .keys], timed: .txn)
-        case .compact: RequestKind(.compact, [.logged, .highPriority], timed: .compaction)
-        case .leaseGrant: RequestKind(.leaseGrant, .logged, timed: .leaseGrant)
+        case .put: RequestKind(.put, traits: [.logged, .keys], timed: .put)
+        case .deleteRange: RequestKind(.deleteRange, traits: [.logged, .keys], timed: .deleteRange)
+        case .txn: RequestKind(.txn, traits: [.logged, .keys], timed: .txn)
+        case .compact: RequestKind(.compact, traits: [.logged, .highPriority], timed: .compaction)
+        case .leaseGrant: RequestKind(.leaseGrant, traits: .logged, timed: .leaseGrant)
         case .leaseRevoke:
-            RequestKind(.leaseRevoke, [.logged, .highPriority, .keys], timed: .leaseRevoke)
-        case .leaseKeepAlive: RequestKind(.leaseKeepAlive, [.leases, .highPriority])
+            RequestKind(.leaseRevoke, traits: [.logged, .highPriority, .keys], timed: .leaseRevoke)
+        case .leaseKeepAlive: RequestKind(.leaseKeepAlive, traits: [.leases, .highPriority])
         case .leaseTimeToLive(let request):
-            RequestKind(.leaseTimeToLive, request.keys ? [.leases, .keys] : .leases)
-        case .leaseLeases: RequestKind(.leaseLeases, [.leases, .keys])
-        case .alarm: RequestKind(.alarm, [.logged, .highPriority], timed: .alarm)
-        case .memberAdd: RequestKind(.memberAdd, [.logged, .highPriority, .members])
-        case .memberRemove: RequestKind(.memberRemove, [.logged, .highPriority, .members])
-        case .memberUpdate: RequestKind(.memberUpdate, [.logged, .highPriority, .members])
-        case .memberPromote: RequestKind(.memberPromote, [.logged, .highPriority, .members])
+            RequestKind(.leaseTimeToLive, traits: request.keys ? [.leases, .keys] : .leases)
+        case .leaseLeases: RequestKind(.leaseLeases, traits: [.leases, .keys])
+        case .alarm: RequestKind(.alarm, traits: [.logged, .highPriority], timed: .alarm)
+        case .memberAdd: RequestKind(.memberAdd, traits: [.logged, .highPriority, .members])
+        case .memberRemove: RequestKind(.memberRemove, traits: [.logged, .highPriority, .members])
+        case .memberUpdate: RequestKind(.memberUpdate, traits: [.logged, .highPriority, .members])
+        case .memberPromote:
+            RequestKind(.memberPromote, traits: [.logged, .highPriority, .members])
         case .publishMember, .memberReplace, .declareMembers, .assignVotes:
-            RequestKind(nil, [.logged, .highPriority, .members])
-        case .auth(.login): RequestKind(.authenticate, .logged)
-        case .auth(let command): RequestKind(command.method, [.logged, .highPriority])
+            RequestKind(nil, traits: [.logged, .highPriority, .members])
+        case .auth(.login): RequestKind(.authenticate, traits: .logged)
+        case .auth(let command): RequestKind(command.method, traits: [.logged, .highPriority])
         case .control(.ca(let request)) where request.action == .admit && !request.name.isEmpty:
-            RequestKind(nil, [.logged, .highPriority, .members])
+            RequestKind(nil, traits: [.logged, .highPriority, .members])
         case .control(let request):
             RequestKind(
-                request.method, request.isHighPriority ? [.logged, .highPriority] : .logged)
-        case .follow: RequestKind(nil, [.logged, .highPriority])
-        case .v2: RequestKind(nil, .logged)
-        case .moveLeader: RequestKind(.moveLeader, .highPriority)
-        case .defragment: RequestKind(.defragment, .highPriority)
-        case .loginUsed, .readIndex, .subscribe: RequestKind(nil, .highPriority)
+                request.method, traits: request.isHighPriority ? [.logged, .highPriority] : .logged)
+        case .follow: RequestKind(nil, traits: [.logged, .highPriority])
+        case .v2: RequestKind(nil, traits: .logged)
+        case .moveLeader: RequestKind(.moveLeader, traits: .highPriority)
+        case .defragment: RequestKind(.defragment, traits: .highPriority)
+        case .loginUsed, .readIndex, .subscribe: RequestKind(nil, traits: .highPriority)
         }
     }
 

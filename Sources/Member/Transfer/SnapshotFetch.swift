@@ -46,7 +46,7 @@ package final class SnapshotFetch {
     ///   - directory: the store's directory.
     ///   - notify: reports repairs, fatal errors and outdated snapshots to the replica.
     package init(
-        _ corruption: Corruption?, of pages: PageStore, _ log: LogStore, disk: any Disk,
+        corruption: Corruption?, of pages: PageStore, log: LogStore, disk: any Disk,
         directory: String, status: CorruptionStatus,
         notify: @escaping (ReplicaNotification) -> Void
     ) {

@@ -5,7 +5,7 @@ internal import Storage
 
 extension SnapshotFetchRequest {
     /// Decodes a frame; nil if it is not a valid fetch request.
-    package init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
+    package init?(kind: PeerFrame?, bytes: [UInt8]) {
         switch kind {
         case .pagesRequest:
             guard let request = PageRequest(decoding: bytes) else { return nil }
@@ -27,7 +27,7 @@ extension SnapshotFetchRequest {
 
 extension TransferChunk {
     /// Decodes a frame; nil if it is not a valid response chunk.
-    package init?(_ kind: PeerFrame?, _ bytes: [UInt8]) {
+    package init?(kind: PeerFrame?, bytes: [UInt8]) {
         switch kind {
         case .pageCopies: self = .copies(bytes)
         case .pageCopiesEnd: self = .copiesEnd

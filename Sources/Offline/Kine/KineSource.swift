@@ -19,7 +19,7 @@ package final class KineSource {
     private let database: KineDatabase?
 
     private init(
-        _ path: String, _ summary: KineSummary, _ content: any KineContent,
+        path: String, summary: KineSummary, content: any KineContent,
         directory: DqliteDirectory? = nil,
         database: KineDatabase? = nil
     ) {
@@ -76,20 +76,23 @@ package final class KineSource {
             decompressed.unlinkTemporaryName()
             let backup = try MicroK8sBackup(decompressed)
             return KineSource(
-                file,
-                KineSummary("MicroK8s, dbctl backup", backup, backup.corruption, since: startTime),
-                backup)
+                path: file,
+                summary: KineSummary(
+                    product: "MicroK8s, dbctl backup", content: backup,
+                    corruption: backup.corruption, since: startTime),
+                content: backup)
         }
         guard try LayeredDatabase.recognizes(InputFile(file)),
             let database = try KineDatabase(file, through: revision, disk: disk)
         else { return nil }
         var summary = KineSummary(
-            database.schema == 0 ? "kine" : "k8s-dqlite, a copy of its database", database.rows,
-            database.corruption,
+            product: database.schema == 0 ? "kine" : "k8s-dqlite, a copy of its database",
+            content: database.rows,
+            corruption: database.corruption,
             since: startTime)
         summary.schema = database.schema
         summary.hasChecksums = false
-        return KineSource(file, summary, database.rows, database: database)
+        return KineSource(path: file, summary: summary, content: database.rows, database: database)
     }
 
     /// Returns the database file in a directory written by k3s or the dqlite shell; otherwise the path itself.
@@ -141,10 +144,12 @@ package final class KineSource {
         var corruption = KineCorruption(notes: nodes.notes)
         corruption.add(state.end.corruption)
         corruption.add(database.corruption)
-        var summary = KineSummary("k8s-dqlite", database.rows, corruption, since: startTime)
+        var summary = KineSummary(
+            product: "k8s-dqlite", content: database.rows, corruption: corruption, since: startTime)
         summary.schema = database.schema
         summary.lastEntry = state.end.index
         summary.members = state.members
-        return KineSource(newest.path, summary, database.rows, directory: newest)
+        return KineSource(
+            path: newest.path, summary: summary, content: database.rows, directory: newest)
     }
 }

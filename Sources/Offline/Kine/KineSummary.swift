@@ -27,7 +27,7 @@ package struct KineSummary {
 
     /// - Parameter startTime: when reading began; the estimate includes the time since, because an import reads again.
     init(
-        _ product: String, _ content: any KineContent, _ corruption: KineCorruption,
+        product: String, content: any KineContent, corruption: KineCorruption,
         since startTime: UInt64
     ) {
         self.product = product

@@ -71,7 +71,7 @@ package struct EtcdMembers: Equatable, Sendable {
 
     /// Applies a v2 request in which a member publishes its name and client URLs; ignores other requests.
     mutating func apply(_ request: EtcdV2Request) throws(JSONError) {
-        let names = V2Path(.keys, request.path.array).names
+        let names = V2Path(.keys, text: request.path.array).names
         // Check the root, too: client keys are under another root and may have the same path.
         guard names.count == 4, names[0].elementsEqual("0".utf8),
             names[1].elementsEqual("members".utf8), names[3].elementsEqual("attributes".utf8),

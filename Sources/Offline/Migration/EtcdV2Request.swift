@@ -78,15 +78,15 @@ struct EtcdV2Request: WireDecodable, Equatable {
     var change: Change {
         let action: V2Command.Action
         switch method {
-        case "SYNC": return .command(V2Command(.expire, V2Path(.keys, names: [])))
+        case "SYNC": return .command(V2Command(.expire, path: V2Path(.keys, names: [])))
         case "PUT": action = .put
         case "POST": action = .post
         case "DELETE": action = .delete
         default: return .none
         }
-        let names = V2Path(.keys, path.array).names
+        let names = V2Path(.keys, text: path.array).names
         guard let root = names.first.flatMap(V2Path.Root.init(etcd:)) else { return .internalKey }
-        var command = V2Command(action, V2Path(root, names: Array(names.dropFirst())))
+        var command = V2Command(action, path: V2Path(root, names: Array(names.dropFirst())))
         command.value = value
         command.isDirectory = isDirectory
         command.isRecursive = isRecursive

@@ -112,7 +112,7 @@ struct EtcdV2Nodes {
         if open.count == 1 {
             root = V2Path.Root(etcd: name)
             guard root != nil || name == [UInt8(ascii: "0")] else { return try reader.skipValue() }
-        } else if V2Path(.keys, name).names != [name] {
+        } else if V2Path(.keys, text: name).names != [name] {
             throw .unexpected(offset: offset, expected: "a name")
         }
         try begin(

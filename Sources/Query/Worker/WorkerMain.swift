@@ -31,14 +31,17 @@ package enum WorkerMain {
         // The member cancels a query by killing its worker.
         let engine = QueryEngine(job, on: RemotePages(member, pageCount: job.pageCount)) { true }
         func fail(_ kind: WorkerFrame.Kind, _ reason: String) -> Bool {
-            WorkerFrame(kind, Array(reason.utf8.prefix(WorkerFrame.reasonBytesMax))).write(
-                to: member)
+            WorkerFrame(kind: kind, payload: Array(reason.utf8.prefix(WorkerFrame.reasonBytesMax)))
+                .write(
+                    to: member)
         }
         do throws(QueryFailure) {
             while let part = try engine.next() {
-                guard WorkerFrame(.part, part).write(to: member) else { return false }
+                guard WorkerFrame(kind: .part, payload: part).write(to: member) else {
+                    return false
+                }
             }
-            return WorkerFrame(.done).write(to: member)
+            return WorkerFrame(kind: .done).write(to: member)
         } catch {
             switch error {
             case .refused(let reason): return fail(.refused, reason)
@@ -61,7 +64,8 @@ private final class RemotePages: PageSource {
 
     func read(from first: UInt32, count: Int) throws(QueryFailure) -> [UInt8] {
         let request = WorkerFrame.bytes(of: first) + WorkerFrame.bytes(of: UInt32(count))
-        guard WorkerFrame(.read, request).write(to: member), let pages = member.receive(.pages)
+        guard WorkerFrame(kind: .read, payload: request).write(to: member),
+            let pages = member.receive(.pages)
         else {
             throw .stopped
         }

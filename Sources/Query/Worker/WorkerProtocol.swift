@@ -67,7 +67,7 @@ package struct WorkerFrame {
     let kind: Kind
     let payload: [UInt8]
 
-    init(_ kind: Kind, _ payload: [UInt8] = []) {
+    init(kind: Kind, payload: [UInt8] = []) {
         self.kind = kind
         self.payload = payload
     }

@@ -15,7 +15,7 @@ final class WorkerSession: QueryExecution {
         self.pages = pages
         self.worker = worker
         try worker.start()
-        try send(WorkerFrame(.job, job.encoded()))
+        try send(WorkerFrame(kind: .job, payload: job.encoded()))
     }
 
     func next() throws(QueryFailure) -> [UInt8]? {
@@ -40,7 +40,8 @@ final class WorkerSession: QueryExecution {
         guard first >= 1, (1...ReadAhead.batchPagesMax).contains(count),
             first + count - 1 <= Int(pages.pageCount)
         else { throw Self.violation }
-        try send(WorkerFrame(.pages, try pages.read(from: UInt32(first), count: count)))
+        try send(
+            WorkerFrame(kind: .pages, payload: try pages.read(from: UInt32(first), count: count)))
     }
 
     private func send(_ frame: WorkerFrame) throws(QueryFailure) {
@@ -56,6 +57,6 @@ final class WorkerSession: QueryExecution {
             let bytesMax = kind.bytesMaxFromWorker, length <= bytesMax, length > 0 || kind != .part
         else { throw Self.violation }
         guard let payload = worker.read(count: length) else { throw worker.exitReason() }
-        return WorkerFrame(kind, payload)
+        return WorkerFrame(kind: kind, payload: payload)
     }
 }

@@ -40,7 +40,7 @@ package struct ArchiveLocation {
         } catch {
             throw .usage("\"\(text)\" is not valid: expected \(error.expected)")
         }
-        var opened = S3Bucket(location, try Self.access(environment, for: text))
+        var opened = S3Bucket(location: location, access: try Self.access(environment, for: text))
         opened.onRetry = { Self.warnOnce(about: $0) }
         for warning in opened.warnings { Console.warn(warning) }
         bucket = opened
@@ -145,7 +145,7 @@ extension BackupSettings {
         do throws(ConfigurationError) {
             let access = try BucketAccess(
                 bucketEnvironment ?? ProcessArguments.environment, read: ArchiveLocation.readText)
-            var opened = S3Bucket(bucket, access)
+            var opened = S3Bucket(location: bucket, access: access)
             opened.bytesPerSecond = bytesPerSecond
             opened.encryptionHeaders = encryptionHeaders
             opened.partBytes = partBytes

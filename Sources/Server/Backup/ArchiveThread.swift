@@ -46,7 +46,7 @@ final class ArchiveThread: @unchecked Sendable {
 
     /// - Parameter plan: nil if this member may write nothing.
     init(
-        _ backups: Backups, _ plan: Backups.Plan?, _ bucket: S3Bucket?,
+        backups: Backups, plan: Backups.Plan?, bucket: S3Bucket?,
         isDesignatedWriter: @escaping @Sendable () -> Bool
     ) {
         let store = backups.store

@@ -56,9 +56,9 @@ final class Backups: @unchecked Sendable {
 
     /// - Throws: if the flags name a key file that cannot be read, or a bucket without valid AWS settings.
     init(
-        _ configuration: Configuration, _ identity: Identity, _ store: OpenedStore,
-        _ disk: PacedDisk,
-        _ inbox: ReplicaInbox, _ clocks: PeerClocks, _ metrics: Metrics, _ logger: Logger
+        configuration: Configuration, identity: Identity, store: OpenedStore,
+        disk: PacedDisk,
+        inbox: ReplicaInbox, clocks: PeerClocks, metrics: Metrics, logger: Logger
     ) throws(NodeError) {
         self.configuration = configuration
         self.identity = identity
@@ -102,10 +102,13 @@ final class Backups: @unchecked Sendable {
         for warning in bucket?.warnings ?? [] { logger.warning("\(warning)") }
         let isWriter = writerCheck(for: plan)
         var next = Running(
-            plan: plan, archive: ArchiveThread(self, plan, bucket, isDesignatedWriter: isWriter))
+            plan: plan,
+            archive: ArchiveThread(
+                backups: self, plan: plan, bucket: bucket, isDesignatedWriter: isWriter))
         if let plan {
             next.scheduler = makeScheduler(plan, bucket, isWriter)
-            next.recovery = RecoveryThread(self, plan, bucket, isDesignatedWriter: isWriter)
+            next.recovery = RecoveryThread(
+                backups: self, plan: plan, bucket: bucket, isDesignatedWriter: isWriter)
         }
         running.withLock { [next] in $0 = next }
         if isStarted { start() }

@@ -37,7 +37,7 @@ final class RecoveryThread: @unchecked Sendable {
 
     /// Nil unless the member writes encrypted backups.
     init?(
-        _ backups: Backups, _ plan: Backups.Plan, _ bucket: S3Bucket?,
+        backups: Backups, plan: Backups.Plan, bucket: S3Bucket?,
         isDesignatedWriter: @escaping @Sendable () -> Bool
     ) {
         let buckets: [S3Bucket?] =

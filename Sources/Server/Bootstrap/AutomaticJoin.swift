@@ -35,8 +35,8 @@ final class AutomaticJoin: Sendable {
 
     /// Nil if the member already belongs to a cluster, or does not use `--martlet-members`.
     init?(
-        _ configuration: Configuration, _ directory: DataDirectory, _ client: BootstrapClient,
-        _ gate: JoinGate, logger: Logger
+        configuration: Configuration, directory: DataDirectory, client: BootstrapClient,
+        gate: JoinGate, logger: Logger
     ) throws(NodeError) {
         guard !configuration.martletMembers.isEmpty else { return nil }
         let number = UInt64.random(in: 1...UInt64.max)

@@ -50,8 +50,8 @@ final class ConfigKeeper: @unchecked Sendable {
 
     /// Applies the settings in the database, as far as that needs no other member.
     init(
-        _ flags: Configuration, _ directory: DataDirectory, _ backups: Backups, _ ca: CAKeeper?,
-        _ client: BootstrapClient, _ observer: MemberObserver
+        flags: Configuration, directory: DataDirectory, backups: Backups, ca: CAKeeper?,
+        client: BootstrapClient, observer: MemberObserver
     ) {
         self.flags = flags
         self.directory = directory

@@ -12,7 +12,7 @@ internal import Storage
 
 extension AuthSettings {
     /// Loads the keys that `--auth-token` names; the keys are reloaded whenever their files change.
-    init(_ configuration: Configuration, _ logger: Logger) throws(ConfigurationError) {
+    init(configuration: Configuration, logger: Logger) throws(ConfigurationError) {
         self.init()
         tokenTTLSeconds = UInt64(configuration.authTokenTTLSeconds)
         bcryptCost = configuration.bcryptCost
@@ -23,7 +23,7 @@ extension AuthSettings {
         case .simple: tokens = .simple
         case .none: tokens = .none
         case .jwt(let setting):
-            let source = try JWTKeySource(setting, logger)
+            let source = try JWTKeySource(setting: setting, logger: logger)
             tokens = .jwt(
                 JWTProvider(method: setting.method, lifetimeSeconds: setting.lifetimeSeconds) {
                     source.current(at: MonotonicClock.nanoseconds)

@@ -29,7 +29,7 @@ final class JWTKeySource: Sendable {
 
     /// - Parameter fileClock: the clock against which the files' modification times are compared.
     init(
-        _ setting: JWTSetting, _ logger: Logger,
+        setting: JWTSetting, logger: Logger,
         fileClock: @escaping @Sendable () -> FileStamp.Time = { FileStamp.now }
     ) throws(ConfigurationError) {
         self.setting = setting

@@ -69,14 +69,16 @@ final class EventJournal: Sendable {
         let event =
             if log.events.isEmpty {
                 MemberEvent(
-                    .started, of: name, "started, and began to record events", start: now, end: now)
+                    .started, of: name, text: "started, and began to record events", start: now,
+                    end: now)
             } else if log.stopReason.isEmpty {
                 MemberEvent(
                     .crashed, of: name,
-                    log.boot == boot ? "crashed or was killed" : "lost power, or its host crashed",
+                    text: log.boot == boot
+                        ? "crashed or was killed" : "lost power, or its host crashed",
                     start: last, end: now)
             } else {
-                MemberEvent(.stopped, of: name, log.stopReason, start: last, end: now)
+                MemberEvent(.stopped, of: name, text: log.stopReason, start: last, end: now)
             }
         log.events.append(event)
         log.boot = boot
@@ -87,7 +89,8 @@ final class EventJournal: Sendable {
     /// Records a moment; it never waits for the disk.
     func add(_ kind: MemberEvent.Kind, of member: String? = nil, _ text: String) {
         change { log, now in
-            log.events.append(MemberEvent(kind, of: member ?? name, text, start: now, end: now))
+            log.events.append(
+                MemberEvent(kind, of: member ?? name, text: text, start: now, end: now))
         }
     }
 
@@ -122,7 +125,7 @@ final class EventJournal: Sendable {
         let text = "had its clock set \(step > 0 ? "forward" : "back") by \(length)"
         let now = bootTime + BootClock.milliseconds
         state.log.move(toBootTime: bootTime)
-        state.log.events.append(MemberEvent(.clock, of: name, text, start: now, end: now))
+        state.log.events.append(MemberEvent(.clock, of: name, text: text, start: now, end: now))
         state.log.keep(Self.eventsMax)
         state.isSaved = false
     }
@@ -151,7 +154,8 @@ final class EventJournal: Sendable {
                     let text = "did not run: its process or its host was paused"
                     change { log, now in
                         log.events.append(
-                            MemberEvent(.paused, of: name, text, start: now - gap + 500, end: now))
+                            MemberEvent(
+                                .paused, of: name, text: text, start: now - gap + 500, end: now))
                     }
                     // What it has missed meanwhile is no fault of its peers.
                     continue
@@ -172,7 +176,7 @@ final class EventJournal: Sendable {
                 log.events[index].end = max(now, event.start + 1)
             }
             log.events += begun.map {
-                MemberEvent($0.kind, of: $0.member, $0.text, start: now - $0.start)
+                MemberEvent($0.kind, of: $0.member, text: $0.text, start: now - $0.start)
             }
         }
     }

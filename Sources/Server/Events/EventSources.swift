@@ -40,11 +40,11 @@ extension MemberReport {
     ///
     /// - Parameter contacts: whether each peer that sends beacons was heard recently.
     func conditions(of name: String, contacts: [UInt64: Bool]) -> [MemberEvent] {
-        var events = alarms.map { MemberEvent(.alarm, of: "", "the \($0) alarm is active") }
+        var events = alarms.map { MemberEvent(.alarm, of: "", text: "the \($0) alarm is active") }
         // A member that starts needs some seconds to find its peers and its leader.
         let isSettled = uptimeSeconds >= 3
         if let state, state != .healthy, isSettled {
-            events.append(MemberEvent(state.rawValue, of: name, state.text))
+            events.append(MemberEvent(state.rawValue, of: name, text: state.text))
         }
         for link in links where isSettled && !(contacts[link.member] ?? link.isConnected) {
             guard let peer = members.first(where: { $0.id == link.member }), !peer.name.isEmpty,
@@ -52,7 +52,8 @@ extension MemberReport {
             else { continue }
             events.append(
                 MemberEvent(
-                    .unreachable, of: peer.name, "is unreachable", start: Self.contactMilliseconds))
+                    .unreachable, of: peer.name, text: "is unreachable",
+                    start: Self.contactMilliseconds))
         }
         let named: [(Bool, MemberEvent.Kind, String, String)] = [
             (has(.receivingSnapshot), .snapshot, name, "copies the database from another member"),
@@ -62,6 +63,6 @@ extension MemberReport {
             (has(.uploadFailing), .backup, name, "fails to upload backups"),
             (config?.failure.isEmpty == false, .backup, name, "cannot write backups as configured"),
         ]
-        return events + named.filter(\.0).map { MemberEvent($0.1, of: $0.2, $0.3) }
+        return events + named.filter(\.0).map { MemberEvent($0.1, of: $0.2, text: $0.3) }
     }
 }

@@ -59,7 +59,8 @@ final class DiscoveryEndpoints {
         let token = Self.token(of: request.path)
         // A token is a secret, so requests that contain one are not logged.
         let exchange = V2Exchange(
-            request, stream, router: router, statistics: statistics, headers: headers,
+            request: request, stream: stream, router: router, statistics: statistics,
+            headers: headers,
             observer: token == nil ? observer : nil)
         guard let token else { return admit(exchange) { [self] in createToken(exchange, $0) } }
         let client = V2Client(discoveryToken: token, load: request.peer.load)
@@ -124,7 +125,8 @@ final class DiscoveryEndpoints {
             createDirectory.isDirectory = true
             createDirectory.entriesMax = UInt64(Self.tokensMax)
             createDirectory.timeToLive = UInt64(Self.tokenTTLSeconds)
-            var config = Self.createCommand(V2Path(.keys, token.path.text + "/_config/size".utf8))
+            var config = Self.createCommand(
+                V2Path(.keys, text: token.path.text + "/_config/size".utf8))
             config.value = Bytes(Array("\(size)".utf8))
             change(exchange, createDirectory, client) { [self] in
                 change(exchange, config, client) {
@@ -140,7 +142,7 @@ final class DiscoveryEndpoints {
     }
 
     private static func createCommand(_ path: V2Path) -> V2Command {
-        var command = V2Command(.put, path)
+        var command = V2Command(.put, path: path)
         command.previousExists = false
         return command
     }
@@ -173,7 +175,7 @@ final class DiscoveryEndpoints {
             // history.
             list(exchange, token.path, client) { directory in
                 guard directory != nil else {
-                    return exchange.refuse(V2Error(.keyNotFound, "/\(token.text)"))
+                    return exchange.refuse(V2Error(.keyNotFound, cause: "/\(token.text)"))
                 }
                 exchange.run(request, by: client)
             }
@@ -199,11 +201,11 @@ final class DiscoveryEndpoints {
         list(exchange, token.path, client) { directory in
             guard let directory, let remainingSeconds = directory["ttl"]?.integer,
                 remainingSeconds >= Self.remainingSecondsMin
-            else { return exchange.refuse(V2Error(.keyNotFound, "/\(token.text)")) }
+            else { return exchange.refuse(V2Error(.keyNotFound, cause: "/\(token.text)")) }
             guard (directory["nodes"]?.elements ?? []).count < Self.registrationsMax else {
                 return exchange.respond(403, text: Self.tooManyMembersMessage)
             }
-            var command = Self.createCommand(V2Path(.keys, path.utf8))
+            var command = Self.createCommand(V2Path(.keys, text: path.utf8))
             command.value = given
             exchange.keys = .change(command)
             exchange.client = client

@@ -12,7 +12,7 @@ internal import V2Store
 extension V2Endpoints {
     /// - Parameter path: the decoded path after /v2/auth.
     func serveAccounts(_ exchange: V2Exchange, path: [UInt8]) {
-        let authPath = V2Path(.auth, path)
+        let authPath = V2Path(.auth, text: path)
         let names = authPath.names.map { String(decoding: $0, as: UTF8.self) }
         switch (names.first, V2Account(authPath)) {
         case ("enable", _) where path == Array("/enable".utf8): serve(exchange, .authEnabled)

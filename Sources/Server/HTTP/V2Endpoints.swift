@@ -39,7 +39,8 @@ final class V2Endpoints {
     /// - Parameter headers: added to every response on this port.
     func open(_ request: HTTPRequest, _ stream: HTTPStream, headers: [(String, String)]) {
         let exchange = V2Exchange(
-            request, stream, router: router, statistics: statistics, headers: headers,
+            request: request, stream: stream, router: router, statistics: statistics,
+            headers: headers,
             observer: observer)
         let path: [UInt8]
         do throws(V2Form.Malformed) {

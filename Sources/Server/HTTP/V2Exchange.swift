@@ -43,7 +43,7 @@ final class V2Exchange {
     static let clientClosedStatus = 499
 
     init(
-        _ request: HTTPRequest, _ stream: HTTPStream, router: RequestRouter,
+        request: HTTPRequest, stream: HTTPStream, router: RequestRouter,
         statistics: V2Statistics,
         headers: [(String, String)], observer: CallObserver? = nil
     ) {
@@ -109,7 +109,7 @@ final class V2Exchange {
     }
 
     private var record: AuditRecord {
-        AuditRecord(request, keys, user: client.flatMap(router.userName))
+        AuditRecord(request: request, keys: keys, user: client.flatMap(router.userName))
     }
 
     /// Records the completed request in the metrics and, if enabled, the audit log.
@@ -178,7 +178,7 @@ final class V2Exchange {
 
     /// Responds with API v2's internal error for a failure outside the key tree, such as a timeout.
     func refuse(_ status: RPCStatus) {
-        refuse(V2Error(.raftInternal, status.message))
+        refuse(V2Error(.raftInternal, cause: status.message))
     }
 
     // MARK: /v2/keys

@@ -21,7 +21,7 @@ struct V2Form {
         // Fields in the body take precedence over those in the query.
         if request.method != "DELETE", Self.hasForm(request) { add(request.body) }
         if !request.queryText.isEmpty { add(Array(request.queryText.utf8)) }
-        if let problem { throw V2Error(.invalidForm, problem) }
+        if let problem { throw V2Error(.invalidForm, cause: problem) }
     }
 
     private static func hasForm(_ request: HTTPRequest) -> Bool {

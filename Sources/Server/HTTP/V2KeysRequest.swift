@@ -18,8 +18,8 @@ enum V2KeysRequest {
     init(_ request: HTTPRequest, path: [UInt8]) throws(V2Error) {
         let form = try V2Form(request)
         let endsWithSlash = path.last == UInt8(ascii: "/")
-        let path = V2Path(.keys, path)
-        var command = V2Command(Self.action(of: request.method), path)
+        let path = V2Path(.keys, text: path)
+        var command = V2Command(Self.action(of: request.method), path: path)
         command.endsWithSlash = endsWithSlash
         command.previousIndex = try form.index("prevIndex")
         let waitIndex = try form.index("waitIndex")
@@ -32,11 +32,11 @@ enum V2KeysRequest {
         let isLinearizable = try form.flag("quorum") ?? false
         let isStream = try form.flag("stream") ?? false
         guard !isWaiting || request.method == "GET" else {
-            throw V2Error(.invalidField, #""wait" can only be used with GET requests"#)
+            throw V2Error(.invalidField, cause: #""wait" can only be used with GET requests"#)
         }
         if let previousValue = form.first("prevValue") {
             guard !previousValue.isEmpty else {
-                throw V2Error(.previousValueRequired, #""prevValue" cannot be empty"#)
+                throw V2Error(.previousValueRequired, cause: #""prevValue" cannot be empty"#)
             }
             command.previousValue = Bytes(previousValue)
         }
@@ -47,10 +47,10 @@ enum V2KeysRequest {
         command.value = Bytes(form.first("value") ?? [])
         if command.isRefresh {
             guard command.value.isEmpty else {
-                throw V2Error(.refreshWithValue, "A value was provided on a refresh")
+                throw V2Error(.refreshWithValue, cause: "A value was provided on a refresh")
             }
             guard command.timeToLive != nil else {
-                throw V2Error(.refreshWithoutTTL, "No TTL value set")
+                throw V2Error(.refreshWithoutTTL, cause: "No TTL value set")
             }
         }
         guard request.method == "GET" || request.method == "HEAD" else {
@@ -88,7 +88,7 @@ extension V2Form {
     fileprivate func index(_ name: StaticString) throws(V2Error) -> UInt64 {
         guard let text = first(name) else { return 0 }
         guard let number = Self.number(text) else {
-            throw V2Error(.indexNotANumber, "invalid value for \"\(name)\"")
+            throw V2Error(.indexNotANumber, cause: "invalid value for \"\(name)\"")
         }
         return number
     }
@@ -97,7 +97,7 @@ extension V2Form {
     fileprivate func seconds(_ name: StaticString) throws(V2Error) -> UInt64? {
         guard let text = first(name), !text.isEmpty else { return nil }
         guard let number = Self.number(text) else {
-            throw V2Error(.ttlNotANumber, "invalid value for \"\(name)\"")
+            throw V2Error(.ttlNotANumber, cause: "invalid value for \"\(name)\"")
         }
         return number
     }
@@ -110,7 +110,7 @@ extension V2Form {
         switch String(decoding: text, as: UTF8.self) {
         case "1", "t", "T", "true", "TRUE", "True": return true
         case "0", "f", "F", "false", "FALSE", "False": return false
-        default: throw V2Error(.invalidField, problem ?? "invalid value for \"\(name)\"")
+        default: throw V2Error(.invalidField, cause: problem ?? "invalid value for \"\(name)\"")
         }
     }
 }

@@ -14,7 +14,7 @@ extension AuditRecord {
     /// Creates a record of the request; the caller fills in the outcome.
     ///
     /// - Parameter keys: the parsed /v2/keys request; nil for other paths, or if parsing failed.
-    init(_ request: HTTPRequest, _ keys: V2KeysRequest?, user: String?) {
+    init(request: HTTPRequest, keys: V2KeysRequest?, user: String?) {
         let parts = request.path.split(separator: "/", omittingEmptySubsequences: true)
         let areaLength = parts.dropFirst().first == "auth" ? 3 : 2
         self.init(
@@ -28,10 +28,10 @@ extension AuditRecord {
             json.binary("key", path.displayKey)
             if isRecursive { json.flag("recursive", true) }
         case .watch(let interest, _, let index, _):
-            json.binary("key", V2Path(.keys, interest.path).displayKey)
+            json.binary("key", V2Path(.keys, text: interest.path).displayKey)
             if index > 0 { json.number("index", index) }
         case .change(let command):
-            json.binary("key", V2Path(.keys, command.path.array).displayKey)
+            json.binary("key", V2Path(.keys, text: command.path.array).displayKey)
             if !command.value.isEmpty { json.number("value_bytes", Int64(command.value.count)) }
             if let seconds = command.timeToLive { json.number("ttl", Int64(clamping: seconds)) }
             if command.isRecursive { json.flag("recursive", true) }

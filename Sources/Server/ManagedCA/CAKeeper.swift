@@ -59,8 +59,8 @@ final class CAKeeper: Sendable {
 
     /// Nil unless the member manages a CA.
     init?(
-        _ configuration: Configuration, _ pages: PageStore, _ inbox: ReplicaInbox,
-        _ client: BootstrapClient, _ metrics: CertificateMetrics, _ logger: Logger
+        configuration: Configuration, pages: PageStore, inbox: ReplicaInbox,
+        client: BootstrapClient, metrics: CertificateMetrics, logger: Logger
     ) {
         guard let folder = CAFolder(of: configuration) else { return nil }
         var quiet = client

@@ -29,7 +29,7 @@ final class JoinService: Sendable {
     /// Longer than the connection may last.
     private static let waitMilliseconds: UInt64 = 10_000
 
-    init(_ keeper: CAKeeper, _ config: ConfigKeeper?, settings: [String], logger: Logger) {
+    init(keeper: CAKeeper, config: ConfigKeeper?, settings: [String], logger: Logger) {
         self.config = config
         self.keeper = keeper
         self.settings = settings

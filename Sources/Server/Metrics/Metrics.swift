@@ -61,7 +61,7 @@ final class Metrics: Sendable {
         v2 = servesV2 ? V2Statistics() : nil
         v2?.register(&registry)
         identity.register(&registry)
-        requests = RequestTimes(&registry, methods)
+        requests = RequestTimes(registry: &registry, methods: methods)
         self.methods = registry.grpcServer(methods, measuresTime: level == .extensive)
         server.snapshotApplies.bind { [peers] in peers.isReceivingSnapshot ? 1 : 0 }
         if let defragment = self.methods.first(where: { $0.method.method == "Defragment" }) {

@@ -13,7 +13,7 @@ struct RequestTimes: Sendable {
     /// Read-only transactions have their own `type` label.
     private let readOnlyTxn: Pair
 
-    init(_ registry: inout MetricRegistry, _ methods: [MetricMethod]) {
+    init(registry: inout MetricRegistry, methods: [MetricMethod]) {
         var series: [(labels: MetricLabels, source: MetricFamily.Source)] = []
         func pair(_ type: String) -> Pair {
             let histograms = ["false", "true"].map { success in

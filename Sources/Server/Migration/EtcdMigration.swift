@@ -21,8 +21,8 @@ struct EtcdMigration {
     private static let bytesPerSecond: UInt64 = 60 << 20
 
     init(
-        _ configuration: Configuration, _ directory: DataDirectory, _ etcd: EtcdFiles,
-        _ logger: Logger
+        configuration: Configuration, directory: DataDirectory, etcd: EtcdFiles,
+        logger: Logger
     ) {
         self.configuration = configuration
         self.directory = directory

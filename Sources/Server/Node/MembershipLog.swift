@@ -28,8 +28,8 @@ final class MembershipLog: Sendable {
     private let latest = Mutex<[MemberRow]>([])
 
     init(
-        _ configuration: Configuration, _ stored: StoredIdentity, _ names: MemberNames,
-        _ logger: Logger, _ events: EventJournal? = nil
+        configuration: Configuration, stored: StoredIdentity, names: MemberNames,
+        logger: Logger, events: EventJournal? = nil
     ) {
         self.events = events
         self.names = names

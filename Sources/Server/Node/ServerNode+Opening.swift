@@ -149,7 +149,7 @@ extension ServerNode {
         _ configuration: Configuration, _ logger: Logger
     ) throws(NodeError) -> AuthSettings {
         try wrappingErrors(in: NodeError.configuration) { () throws(ConfigurationError) in
-            try AuthSettings(configuration, logger)
+            try AuthSettings(configuration: configuration, logger: logger)
         }
     }
 }

@@ -101,7 +101,9 @@ final class ServerNode {
         let client = BootstrapClient(
             name: configuration.name, group: peerGroup, tls: tls, logger: logger)
         let gate = try ServerNode.gate(configuration)
-        let autoJoin = try AutomaticJoin(configuration, directory, client, gate, logger: logger)
+        let autoJoin = try AutomaticJoin(
+            configuration: configuration, directory: directory, client: client, gate: gate,
+            logger: logger)
         earlyPorts = try ServerNode.earlyPorts(
             configuration, directory, peerGroup, tls, autoJoin, logger)
         let stored = try ServerNode.claim(configuration, directory, autoJoin, client, logger)
@@ -117,7 +119,9 @@ final class ServerNode {
         group = nodeLoops.group
         loops = nodeLoops.set
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
-        backups = try Backups(configuration, identity, opened, disk, inbox, clocks, metrics, logger)
+        backups = try Backups(
+            configuration: configuration, identity: identity, store: opened, disk: disk,
+            inbox: inbox, clocks: clocks, metrics: metrics, logger: logger)
         let checkpoints = Self.checkpoints(configuration, settings, opened, inbox, backups, logger)
         checkpointer = Checkpointer(checkpoints)
         backups.checkpoints = checkpoints
@@ -125,16 +129,22 @@ final class ServerNode {
         let snapshots = ServerNode.snapshots(
             configuration, opened, disk, directory, metrics, inbox, logger, ended)
         let known = try ServerNode.peerDirectory(stored, opened, status, settings, in: directory)
-        let membership = MembershipLog(configuration, stored, sink.memberNames, logger, events)
+        let membership = MembershipLog(
+            configuration: configuration, stored: stored, names: sink.memberNames, logger: logger,
+            events: events)
         let store = DirectoryCheck(directory, of: identity, log: log, status: status.published)
         let check = RestartCheck(running: configuration, source: source, tls: tls, store: store)
         let changes = LeaderChangeFile(in: directory, of: identity, logger: logger)
-        observer = MemberObserver(check, changes, events, status, metrics, activity, sink, memory)
+        observer = MemberObserver(
+            check: check, leaderChangeFile: changes, events: events, status: status,
+            metrics: metrics, activity: activity, sink: sink, memory: memory)
         peers = PeerNetwork(
             identity: PeerIdentity(identity, of: settings.member), group: peerGroup, tls: tls,
             inbox: inbox, directory: known, snapshots: snapshots, gate: gate,
             metrics: metrics.peers, budget: memory.budget, callers: configuration.peerPortCallers,
-            evidence: PeerEvidence(directory, portOpener, logger, ended), observer: observer,
+            evidence: PeerEvidence(
+                directory: directory, portOpener: portOpener, logger: logger, ended: ended),
+            observer: observer,
             clocks: clocks, logger: logger, removed: ServerNode.removalHandler(membership, ended))
         clusterFiles = ClusterFiles(
             configuration.k8sDqlite, of: settings.member, inbox: inbox, disk: directory.disk,
@@ -165,14 +175,21 @@ final class ServerNode {
     private func connectComponents(
         _ sink: LogSink, _ client: BootstrapClient, in directory: DataDirectory
     ) {
-        caKeeper = CAKeeper(configuration, pages, inbox, client, metrics.certificates, logger)
+        caKeeper = CAKeeper(
+            configuration: configuration, pages: pages, inbox: inbox, client: client,
+            metrics: metrics.certificates, logger: logger)
         backups.ca = caKeeper
-        configKeeper = ConfigKeeper(configuration, directory, backups, caKeeper, client, observer)
+        configKeeper = ConfigKeeper(
+            flags: configuration, directory: directory, backups: backups, ca: caKeeper,
+            client: client, observer: observer)
         peers.joinService = caKeeper.map {
-            JoinService($0, configKeeper, settings: configuration.inheritedSettings, logger: logger)
+            JoinService(
+                keeper: $0, config: configKeeper, settings: configuration.inheritedSettings,
+                logger: logger)
         }
         standby = StandbyThread(
-            configuration, identity, pages: pages, directory: directory.path, inbox: inbox,
+            configuration: configuration, identity: identity, pages: pages,
+            directory: directory.path, inbox: inbox,
             backups: backups, metrics: metrics, logger: logger)
         member.replica.standbyCommandEnded = standby?.commandEnded
         member.replica.leaseExpired = audit?.leaseExpired

@@ -23,8 +23,8 @@ final class PeerEvidence: Sendable {
     private static let waitNanoseconds: UInt64 = 400_000_000
 
     init(
-        _ directory: DataDirectory, _ portOpener: ClientPortOpener, _ logger: Logger,
-        _ ended: @escaping @Sendable (NodeExitReason) -> Void
+        directory: DataDirectory, portOpener: ClientPortOpener, logger: Logger,
+        ended: @escaping @Sendable (NodeExitReason) -> Void
     ) {
         self.directory = directory
         self.portOpener = portOpener

@@ -112,7 +112,7 @@ final class SnapshotExchange: @unchecked Sendable {
 
     func received(_ connection: PeerConnection, _ kind: PeerFrame?, _ bytes: [UInt8]) {
         if connection.isDialed { return receiving?.received(connection, kind, bytes) ?? () }
-        guard let request = SnapshotFetchRequest(kind, bytes) else {
+        guard let request = SnapshotFetchRequest(kind: kind, bytes: bytes) else {
             logger.warning("received a malformed snapshot request")
             return connection.close()
         }

@@ -127,7 +127,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     ) throws(StorageError) -> Outcome {
         guard corruption == nil || holdCheckpoints() else { return .interrupted }
         let fetch = SnapshotFetch(
-            corruption, of: pages, log, disk: disk, directory: directory,
+            corruption: corruption, of: pages, log: log, disk: disk, directory: directory,
             status: network.inbox.status.corruption, notify: notify)
         fetch.indexMin = index.rawValue
         defer { log(repairedBy: fetch) }
@@ -174,7 +174,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     {
         var savedAt = MonotonicClock.nanoseconds
         while let (kind, bytes) = next() {
-            guard let chunk = TransferChunk(kind, bytes) else { return .unexpected }
+            guard let chunk = TransferChunk(kind: kind, bytes: bytes) else { return .unexpected }
             let step = try fetch.take(chunk)
             guard case .more = step else { return step }
             guard MonotonicClock.nanoseconds - savedAt > Self.progressNanoseconds,

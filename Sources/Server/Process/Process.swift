@@ -55,7 +55,7 @@ package func runServer(
         while true {
             let (forced, node) = try signals.stoppable(by: stopped) { () throws(NodeError) in
                 (
-                    try ForcedStart(settings, directory, logger),
+                    try ForcedStart(configuration: settings, directory: directory, logger: logger),
                     try ServerNode(
                         configuration: settings, directory: directory, logger: logger, sink: sink,
                         audit: audit, loops: loops, source: source, ended: signals.end)

@@ -51,7 +51,7 @@ final class SourceChannel: SourceConnection, GRPCChannelObserver, Sendable {
     deinit { loop.execute { [channel] in channel.close() } }
 
     func send(_ number: UInt64, _ method: Method, _ message: [UInt8], token: String) {
-        var request = GRPCChannel.Request(method.path, message)
+        var request = GRPCChannel.Request(path: method.path, message: message)
         request.token = token
         request.timeoutMilliseconds = timeoutMilliseconds
         request.keepsSending = method.kind == .bidi

@@ -47,7 +47,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private static let ordinaryPollMilliseconds: UInt64 = 1000
 
     init(
-        _ configuration: Configuration, _ identity: Identity, pages: PageStore, directory: String,
+        configuration: Configuration, identity: Identity, pages: PageStore, directory: String,
         inbox: ReplicaInbox, backups: Backups, metrics: Metrics, logger: Logger
     ) {
         self.configuration = configuration

@@ -37,7 +37,7 @@ final class ForcedStart: Sendable {
     ///
     /// Also completes a forced start that was interrupted, because the store cannot be opened until then.
     init?(
-        _ configuration: Configuration, _ directory: DataDirectory, _ logger: Logger
+        configuration: Configuration, directory: DataDirectory, logger: Logger
     ) throws(NodeError) {
         self.directory = directory
         self.logger = logger

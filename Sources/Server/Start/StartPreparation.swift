@@ -48,7 +48,8 @@ struct StartPreparation {
             try configuration.makeCertificates(in: directory, logger: logger)
             loops.openProbePortsEarly(configuration, logger: logger)
         }
-        let migration = EtcdMigration(configuration, directory, opened.etcd, logger)
+        let migration = EtcdMigration(
+            configuration: configuration, directory: directory, etcd: opened.etcd, logger: logger)
         if migrates { try migration.migrate() }
         try migration.preventEtcdStart()
         try migration.backfillV2Keys()

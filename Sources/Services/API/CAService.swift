@@ -15,7 +15,7 @@ final class CAService {
     private let context: ServiceContext
     private let replicaClient: ReplicaClient
 
-    init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
+    init(context: ServiceContext, replicaClient: ReplicaClient) {
         self.context = context
         self.replicaClient = replicaClient
     }

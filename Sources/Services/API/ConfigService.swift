@@ -20,7 +20,7 @@ final class ConfigService {
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
 
-    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+    init(context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth) {
         self.context = context
         self.replicaClient = replicaClient
         self.auth = auth

@@ -10,7 +10,7 @@ final class HealthService {
 
     private let status: SharedStatus
 
-    init(_ replicaClient: ReplicaClient, _ status: SharedStatus) {
+    init(replicaClient: ReplicaClient, status: SharedStatus) {
         self.replicaClient = replicaClient
         self.status = status
     }

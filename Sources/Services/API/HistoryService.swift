@@ -13,8 +13,8 @@ final class HistoryService {
     private let pacer: ReadPacer
 
     init(
-        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
-        _ pacer: ReadPacer
+        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth,
+        pacer: ReadPacer
     ) {
         self.context = context
         self.replicaClient = replicaClient

@@ -20,16 +20,16 @@ final class KVService {
     private let barrier: SourceBarrier
 
     init(
-        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
-        _ reads: LongReads,
-        _ leaderRequirement: LeaderRequirement, _ barrier: SourceBarrier
+        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth,
+        reads: LongReads,
+        leaderRequirement: LeaderRequirement, barrier: SourceBarrier
     ) {
         self.context = context
         self.replicaClient = replicaClient
         self.auth = auth
         self.reads = reads
         self.leaderRequirement = leaderRequirement
-        txns = ReadTxns(context, replicaClient, auth)
+        txns = ReadTxns(context: context, replicaClient: replicaClient, auth: auth)
         pacer = reads.pacer
         self.barrier = barrier
     }
@@ -137,7 +137,7 @@ final class KVService {
                     }
                     return Self.singleKeyResponse(
                         context.header(revision: state.revision),
-                        KeyValueView(key, record, returnedValue))
+                        KeyValueView(key: key, record: record, value: returnedValue))
                 }
             }
         } catch {

@@ -17,7 +17,7 @@ final class LeaderRequirement {
     private var leaderlessSince: Tick?
     private var isCheckScheduled = false
 
-    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ hub: WatchHub) {
+    init(context: ServiceContext, replicaClient: ReplicaClient, hub: WatchHub) {
         self.context = context
         self.replicaClient = replicaClient
         self.hub = hub

@@ -14,8 +14,8 @@ final class LeaseService {
     private let reads: LongReads
 
     init(
-        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
-        _ reads: LongReads
+        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth,
+        reads: LongReads
     ) {
         self.context = context
         self.replicaClient = replicaClient

@@ -20,8 +20,8 @@ package final class LongReads {
     private var counts = CountCache()
 
     init(
-        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
-        _ pacer: ReadPacer
+        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth,
+        pacer: ReadPacer
     ) {
         self.context = context
         self.replicaClient = replicaClient

@@ -15,8 +15,8 @@ final class MaintenanceService {
     private let reads: LongReads
 
     init(
-        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
-        _ reads: LongReads
+        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth,
+        reads: LongReads
     ) {
         self.context = context
         self.replicaClient = replicaClient

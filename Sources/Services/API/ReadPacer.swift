@@ -21,7 +21,7 @@ final class ReadPacer {
     static let stepMilliseconds: UInt64 = 20
     private static let waitingReadBytes = 1 << 10
 
-    init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
+    init(context: ServiceContext, replicaClient: ReplicaClient) {
         self.context = context
         self.replicaClient = replicaClient
     }

@@ -15,7 +15,7 @@ final class ReadTxns {
     private var queue: ReadTxnQueue
     private let allowance: ProcessorAllowance
 
-    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+    init(context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth) {
         self.context = context
         self.replicaClient = replicaClient
         self.auth = auth

@@ -30,7 +30,7 @@ package final class ReplicaClient {
     /// The memory that a waiting call takes in these tables and in the replica's queues.
     private static let waitingCallBytes = 1 << 10
 
-    init(_ context: ServiceContext, _ auth: LoopAuth) {
+    init(context: ServiceContext, auth: LoopAuth) {
         self.context = context
         self.auth = auth
         keepAlives = QueueShare(of: .keepAlives, in: context.memory)

@@ -26,12 +26,17 @@ package final class RequestRouter {
     var waiting: WaitingCalls
     private lazy var table = ServiceTable([
         keys.handlers, watches.handlers, leases.handlers, logins.handlers, users.handlers,
-        queries.handlers, ClusterService(context, replicaClient, auth, pacer).handlers,
-        MaintenanceService(context, replicaClient, auth, reads).handlers,
-        HealthService(replicaClient, context.status).handlers,
-        CoordinationService(self).handlers, CAService(context, replicaClient).handlers,
-        ConfigService(context, replicaClient, auth).handlers,
-        HistoryService(context, replicaClient, auth, pacer).handlers,
+        queries.handlers,
+        ClusterService(context: context, replicaClient: replicaClient, auth: auth, pacer: pacer)
+            .handlers,
+        MaintenanceService(context: context, replicaClient: replicaClient, auth: auth, reads: reads)
+            .handlers,
+        HealthService(replicaClient: replicaClient, status: context.status).handlers,
+        CoordinationService(self).handlers,
+        CAService(context: context, replicaClient: replicaClient).handlers,
+        ConfigService(context: context, replicaClient: replicaClient, auth: auth).handlers,
+        HistoryService(context: context, replicaClient: replicaClient, auth: auth, pacer: pacer)
+            .handlers,
     ])
     package private(set) lazy var v2 = V2Watches(router: self)
 
@@ -42,18 +47,25 @@ package final class RequestRouter {
             settings: context.limits.auth, status: context.status.published, store: context.store,
             environment: context.environment)
         auth.settings.passwords.begin(key: auth.randomBytes(SecretDigest.byteCount))
-        replicaClient = ReplicaClient(context, auth)
-        pacer = ReadPacer(context, replicaClient)
-        reads = LongReads(context, replicaClient, auth, pacer)
-        leaderRequirement = LeaderRequirement(context, replicaClient, hub)
-        barrier = SourceBarrier(context, replicaClient)
-        keys = KVService(context, replicaClient, auth, reads, leaderRequirement, barrier)
-        watches = WatchService(context, replicaClient, auth, hub)
-        leases = LeaseService(context, replicaClient, auth, reads)
-        logins = LoginService(context, replicaClient, auth)
-        users = AuthService(context, replicaClient, auth, pacer)
-        queries = QueryService(context, replicaClient, auth)
-        relayClient = RelayClient(context, replicaClient, auth, barrier) { [weak self] in
+        replicaClient = ReplicaClient(context: context, auth: auth)
+        pacer = ReadPacer(context: context, replicaClient: replicaClient)
+        reads = LongReads(context: context, replicaClient: replicaClient, auth: auth, pacer: pacer)
+        leaderRequirement = LeaderRequirement(
+            context: context, replicaClient: replicaClient, hub: hub)
+        barrier = SourceBarrier(context: context, replicaClient: replicaClient)
+        keys = KVService(
+            context: context, replicaClient: replicaClient, auth: auth, reads: reads,
+            leaderRequirement: leaderRequirement, barrier: barrier)
+        watches = WatchService(context: context, replicaClient: replicaClient, auth: auth, hub: hub)
+        leases = LeaseService(
+            context: context, replicaClient: replicaClient, auth: auth, reads: reads)
+        logins = LoginService(context: context, replicaClient: replicaClient, auth: auth)
+        users = AuthService(
+            context: context, replicaClient: replicaClient, auth: auth, pacer: pacer)
+        queries = QueryService(context: context, replicaClient: replicaClient, auth: auth)
+        relayClient = RelayClient(
+            context: context, replicaClient: replicaClient, auth: auth, barrier: barrier
+        ) { [weak self] in
             self?.take($0)
         }
         replicaClient.relayClient = relayClient

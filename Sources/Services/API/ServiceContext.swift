@@ -40,7 +40,8 @@ package final class ServiceContext {
     ) {
         self.memory = memory
         memoryQueue = MemoryQueue(
-            memory, environment, timeoutMilliseconds: limits.requestTimeoutMilliseconds)
+            memory: memory, environment: environment,
+            timeoutMilliseconds: limits.requestTimeoutMilliseconds)
         self.identity = identity
         self.limits = limits
         self.status = status

@@ -15,8 +15,8 @@ final class AuthService {
     private let pacer: ReadPacer
 
     init(
-        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
-        _ pacer: ReadPacer
+        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth,
+        pacer: ReadPacer
     ) {
         self.context = context
         self.replicaClient = replicaClient

@@ -18,7 +18,7 @@ final class LoginService {
     private let auth: LoopAuth
     private var checks: PasswordChecks
 
-    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+    init(context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth) {
         self.context = context
         self.replicaClient = replicaClient
         self.auth = auth

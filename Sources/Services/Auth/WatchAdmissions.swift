@@ -17,7 +17,7 @@ final class WatchAdmissions {
     private var confirmed: UInt64 = 0
     private var isRequesting = false
 
-    init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
+    init(context: ServiceContext, replicaClient: ReplicaClient) {
         self.context = context
         self.replicaClient = replicaClient
     }

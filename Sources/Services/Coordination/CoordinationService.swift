@@ -35,7 +35,7 @@ final class CoordinationService {
     private func lock(_ call: any ServiceCall, _ request: LockRequest) throws(CallFailure) {
         try admit(call, name: request.name)
         let queue = KeyQueue(
-            router, call, name: request.name, lease: request.lease, value: nil,
+            router: router, call: call, name: request.name, lease: request.lease, value: nil,
             expiredMessage: EtcdError.sessionExpired.rawValue
         ) { [replicaClient] entry in
             var writer = ProtoWriter()
@@ -59,7 +59,8 @@ final class CoordinationService {
     private func campaign(_ call: any ServiceCall, _ request: CampaignRequest) throws(CallFailure) {
         try admit(call, name: request.name)
         let queue = KeyQueue(
-            router, call, name: request.name, lease: request.lease, value: request.value,
+            router: router, call: call, name: request.name, lease: request.lease,
+            value: request.value,
             expiredMessage: EtcdError.campaignExpired.rawValue
         ) { [replicaClient] entry in
             let leader = LeaderKey.with {
@@ -127,7 +128,7 @@ final class CoordinationService {
 
     private func observe(_ call: any ServiceCall, _ request: LeaderRequest) throws(CallFailure) {
         try admit(call, name: request.name)
-        let observation = LeaderObservation(router, call, name: request.name)
+        let observation = LeaderObservation(router: router, call: call, name: request.name)
         call.work = .observation(observation)
         observation.begin()
     }

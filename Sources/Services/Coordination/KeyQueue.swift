@@ -50,7 +50,7 @@ package final class KeyQueue {
     ///   - expiredMessage: the error text if the caller's key is deleted while it waits.
     ///   - onAcquired: called once, when the caller's key is the oldest.
     init(
-        _ router: RequestRouter, _ call: any ServiceCall, name: Bytes, lease: Int64, value: Bytes?,
+        router: RequestRouter, call: any ServiceCall, name: Bytes, lease: Int64, value: Bytes?,
         expiredMessage: String, onAcquired: @escaping (Entry) -> Void
     ) {
         self.router = router

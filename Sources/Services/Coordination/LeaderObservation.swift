@@ -16,7 +16,7 @@ package final class LeaderObservation {
     private var watch: InnerWatch?
     private var isFinished = false
 
-    init(_ router: RequestRouter, _ call: any ServiceCall, name: Bytes) {
+    init(router: RequestRouter, call: any ServiceCall, name: Bytes) {
         self.router = router
         self.call = call
         prefix = Bytes(name.array + [UInt8(ascii: "/")])

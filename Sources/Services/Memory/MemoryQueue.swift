@@ -26,7 +26,7 @@ final class MemoryQueue {
     /// How long the timeout is suspended while clients read earlier responses, which is slow on a slow link.
     static let readersMillisecondsMax: UInt64 = 30_000
 
-    init(_ memory: MemoryAccount, _ environment: any LoopEnvironment, timeoutMilliseconds: UInt64) {
+    init(memory: MemoryAccount, environment: any LoopEnvironment, timeoutMilliseconds: UInt64) {
         self.memory = memory
         self.environment = environment
         self.timeoutMilliseconds = timeoutMilliseconds

@@ -16,7 +16,7 @@ package final class QueryOperation {
     /// Reserves memory for the worker process, which counts against this member's cgroup limit.
     let charge: MemoryCharge
 
-    init(_ call: any ServiceCall, _ query: Query, charge: MemoryCharge) {
+    init(call: any ServiceCall, query: Query, charge: MemoryCharge) {
         self.call = call
         self.query = query
         self.charge = charge
@@ -29,7 +29,7 @@ final class QueryService {
     private let replicaClient: ReplicaClient
     private let auth: LoopAuth
 
-    init(_ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth) {
+    init(context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth) {
         self.context = context
         self.replicaClient = replicaClient
         self.auth = auth
@@ -71,7 +71,8 @@ final class QueryService {
         try view.checkComplete()
         if try auth.isEnabled(reading: view) { try auth.check(.query, call) }
         let operation = QueryOperation(
-            call, query, charge: MemoryCharge(bytes, to: context.memory.shared, isLongLived: true))
+            call: call, query: query,
+            charge: MemoryCharge(bytes, to: context.memory.shared, isLongLived: true))
         call.work = .query(operation)
         context.environment.after(milliseconds: Self.queryMilliseconds) { [self, weak operation] in
             guard let operation, operation.call.isOpen else { return }

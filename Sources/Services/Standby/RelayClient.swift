@@ -33,8 +33,8 @@ final class RelayClient {
 
     /// - Parameter deliver: handles a result as if it came from the replica.
     init(
-        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth,
-        _ barrier: SourceBarrier, deliver: @escaping (LoopMessage) -> Void
+        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth,
+        barrier: SourceBarrier, deliver: @escaping (LoopMessage) -> Void
     ) {
         self.context = context
         self.replicaClient = replicaClient

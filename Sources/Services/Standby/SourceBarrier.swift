@@ -32,7 +32,7 @@ final class SourceBarrier {
     private var probedCount = 0
     private var hasOverlapTimer = false
 
-    init(_ context: ServiceContext, _ replicaClient: ReplicaClient) {
+    init(context: ServiceContext, replicaClient: ReplicaClient) {
         self.context = context
         self.replicaClient = replicaClient
         waiters = RevisionWaiters(context)

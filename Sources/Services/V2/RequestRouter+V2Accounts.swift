@@ -95,12 +95,12 @@ extension RequestRouter {
     private static func change(
         _ account: V2Account, _ body: [UInt8]?
     ) -> Result<(command: V2Command, user: V2User?), V2AccountRefusal> {
-        var command = V2Command(body == nil ? .delete : .put, account)
+        var command = V2Command(body == nil ? .delete : .put, account: account)
         guard let body, account != .authEnabled else { return .success((command, nil)) }
         func refusal(_ text: String) -> Result<
             (command: V2Command, user: V2User?), V2AccountRefusal
         > {
-            .failure(V2AccountRefusal(400, text))
+            .failure(V2AccountRefusal(status: 400, text: text))
         }
         do throws(JSONError) {
             if case .user(let name) = account {

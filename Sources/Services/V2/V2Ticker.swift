@@ -61,7 +61,7 @@ package final class V2Ticker {
         let hasStepped = !V2Limits.clockErrors.contains((wallClock - time - offset) / 2)
         guard time >= due || isLeading && (isNewTerm || hasStepped) else { return }
         term = context.status.raft.term
-        var command = V2Command(.expire, V2Path(.keys, names: []))
+        var command = V2Command(.expire, path: V2Path(.keys, names: []))
         command.time = wallClock
         context.environment.submit(
             ReplicaRequest(origin: .nobody, body: .v2(command), byteCount: 0))

@@ -60,7 +60,7 @@ package final class V2Watches {
 
     init(router: RequestRouter) {
         self.router = router
-        admissions = WatchAdmissions(router.context, router.replicaClient)
+        admissions = WatchAdmissions(context: router.context, replicaClient: router.replicaClient)
     }
 
     /// Starts a watch, and immediately replays the past events that match it.

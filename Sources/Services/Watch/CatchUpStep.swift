@@ -265,7 +265,8 @@ extension EncodedEvent {
             key, previous, value in
             make(
                 key: cursor.key, record: record, value: new,
-                previous: previous.isLive ? KeyValueView(key, previous, value) : nil)
+                previous: previous.isLive
+                    ? KeyValueView(key: key, record: previous, value: value) : nil)
         }
         return encoded ?? make(key: cursor.key, record: record, value: new, previous: nil)
     }

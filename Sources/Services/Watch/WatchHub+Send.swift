@@ -238,7 +238,9 @@ private struct BatchEncoder {
             let encoded = try reader.withChange(
                 event.previous, before: event.record.revision.main
             ) { key, record, value in
-                event.encoded(previous: record.isLive ? KeyValueView(key, record, value) : nil)
+                event.encoded(
+                    previous: record.isLive
+                        ? KeyValueView(key: key, record: record, value: value) : nil)
             }
             hasStoppedReading = reader.isPast(end)
             return encoded ?? event.encoded(previous: nil)
@@ -269,12 +271,14 @@ extension EncodedEvent {
         previous: KeyValueView?
     ) -> EncodedEvent {
         if record.isLive {
-            return EncodedEvent(.put, KeyValueView(key, record, value), previous: previous)
+            return EncodedEvent(
+                type: .put, kv: KeyValueView(key: key, record: record, value: value),
+                previous: previous)
         }
         let tombstone = KeyValueView(
             key: key, createRevision: 0, modRevision: record.revision.main, version: 0,
             value: UnsafeRawBufferPointer(start: nil, count: 0), lease: 0)
-        return EncodedEvent(.delete, tombstone, previous: previous)
+        return EncodedEvent(type: .delete, kv: tombstone, previous: previous)
     }
 }
 

@@ -18,13 +18,13 @@ final class WatchService {
     let hub: WatchHub
 
     init(
-        _ context: ServiceContext, _ replicaClient: ReplicaClient, _ auth: LoopAuth, _ hub: WatchHub
+        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth, hub: WatchHub
     ) {
         self.context = context
         self.replicaClient = replicaClient
         self.auth = auth
         self.hub = hub
-        admissions = WatchAdmissions(context, replicaClient)
+        admissions = WatchAdmissions(context: context, replicaClient: replicaClient)
     }
 
     var handlers: [Method: MethodHandler] { [.watch: MethodHandler(watch)] }

@@ -45,7 +45,7 @@ package enum BootstrapPlan: Equatable, Sendable {
         }
         let own = try configuration.ownInitialMember()
         if !joins { try configuration.checkAdvertisedURLs(lookup: lookup) }
-        let view = PeerView(configuration, own, running)
+        let view = PeerView(configuration: configuration, own: own, running: running)
         switch StartDecision(StartFacts(store: store, joins: joins, peers: view.finding)) {
         case .bootstrap:
             return .bootstrap(view.initialIdentity, members: configuration.initialMemberRows)

@@ -16,7 +16,7 @@ struct PeerView {
     let initialIdentity: Identity
 
     /// - Parameter running: nil if no peer responded.
-    init(_ configuration: Configuration, _ own: InitialMember, _ running: BootstrapResponse?) {
+    init(configuration: Configuration, own: InitialMember, running: BootstrapResponse?) {
         self.configuration = configuration
         self.own = own
         self.running = running

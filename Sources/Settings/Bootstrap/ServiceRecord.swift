@@ -22,7 +22,7 @@ package struct ServiceRecord: Equatable, Sendable {
         guard (0...recordsMax).contains(count) else { throw .malformed }
         var records: [ServiceRecord] = []
         for index in 0..<count {
-            guard let record = try ServiceRecord(response, index) else { continue }
+            guard let record = try ServiceRecord(response: response, index: index) else { continue }
             records.append(record)
         }
         guard !records.isEmpty else { throw .notFound }
@@ -38,7 +38,7 @@ package struct ServiceRecord: Equatable, Sendable {
     }
 
     /// Parses the record at `index`; nil if it names no host.
-    private init?(_ response: [UInt8], _ index: Int32) throws(LookupError) {
+    private init?(response: [UInt8], index: Int32) throws(LookupError) {
         var priority: UInt16 = 0
         var port: UInt16 = 0
         var name = [UInt8](repeating: 0, count: Int(MARTLET_DNS_NAME_BYTES))

@@ -46,9 +46,9 @@ package struct Flag: Sendable {
     package let value: FlagValue
 
     init(
-        _ name: String, key: String? = "", default defaultText: String, _ group: Group,
-        _ support: Support, former formerNames: [String] = [], _ value: FlagValue,
-        _ help: String
+        _ name: String, key: String? = "", default defaultText: String, group: Group,
+        support: Support, former formerNames: [String] = [], value: FlagValue,
+        help: String
     ) {
         self.name = name
         self.key = key == "" ? name : key
@@ -62,12 +62,13 @@ package struct Flag: Sendable {
 
     /// Creates an `.implemented` flag.
     init(
-        _ name: String, key: String? = "", default defaultText: String, _ group: Group,
-        former formerNames: [String] = [], _ value: FlagValue, _ help: String
+        _ name: String, key: String? = "", default defaultText: String, group: Group,
+        former formerNames: [String] = [], value: FlagValue, help: String
     ) {
         self.init(
-            name, key: key, default: defaultText, group, .implemented, former: formerNames, value,
-            help)
+            name, key: key, default: defaultText, group: group, support: .implemented,
+            former: formerNames, value: value,
+            help: help)
     }
 
     /// The environment variable that sets the flag with this name.

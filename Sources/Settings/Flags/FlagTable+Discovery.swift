@@ -12,43 +12,46 @@ extension FlagTable {
 
     private static let automaticMembership: [Flag] = [
         Flag(
-            "martlet-members", default: "", .cluster,
-            .custom("hosts") { text, configuration throws(ValueError) in
+            "martlet-members", default: "", group: .cluster,
+            value: .custom("hosts") { text, configuration throws(ValueError) in
                 configuration.martletMembers = try MemberSeeds(text)
             },
-            """
-            Enable automatic membership. The value is a DNS name that resolves to all members, an SRV \
-            name, or a list of HOST[:PORT]. See Membership.md.
-            """
+            help: """
+                Enable automatic membership. The value is a DNS name that resolves to all members, an SRV \
+                name, or a list of HOST[:PORT]. See Membership.md.
+                """
         ),
         Flag(
-            "martlet-join-token-file", default: "", .cluster, .text(\.joinTokenFile),
-            "File with the shared secret that authenticates members when peer URLs have no certificates."
+            "martlet-join-token-file", default: "", group: .cluster, value: .text(\.joinTokenFile),
+            help:
+                "File with the shared secret that authenticates members when peer URLs have no certificates."
         ),
         Flag(
-            "martlet-discovery-service", default: "false", .cluster,
-            .boolean(\.enableDiscoveryService),
-            "Run a discovery service on the client port. GET /new?size=3 returns a URL for --discovery."
+            "martlet-discovery-service", default: "false", group: .cluster,
+            value: .boolean(\.enableDiscoveryService),
+            help:
+                "Run a discovery service on the client port. GET /new?size=3 returns a URL for --discovery."
         ),
     ]
 
     private static let registry: [Flag] = [
         Flag(
-            "discovery", default: "", .cluster,
-            .custom("url") { text, configuration throws(ValueError) in
+            "discovery", default: "", group: .cluster,
+            value: .custom("url") { text, configuration throws(ValueError) in
                 configuration.discovery.registry.url = text.isEmpty ? nil : try WebURL(text)
             },
-            "URL of the v2 discovery service where the initial members register to bootstrap the cluster."
+            help:
+                "URL of the v2 discovery service where the initial members register to bootstrap the cluster."
         ),
         Flag(
-            "discovery-proxy", default: "", .cluster,
-            .custom("url") { text, configuration throws(ValueError) in
+            "discovery-proxy", default: "", group: .cluster,
+            value: .custom("url") { text, configuration throws(ValueError) in
                 let full = text.contains("://") ? text : "http://\(text)"
                 configuration.discovery.registry.proxy = text.isEmpty ? nil : try WebURL(full)
-            }, "HTTP proxy for --discovery."),
+            }, help: "HTTP proxy for --discovery."),
         Flag(
-            "discovery-fallback", default: "exit", .cluster,
-            .custom("word") { text, configuration throws(ValueError) in
+            "discovery-fallback", default: "exit", group: .cluster,
+            value: .custom("word") { text, configuration throws(ValueError) in
                 let fallback: RegistrySettings.Fallback = try FlagValue.requireChoice(text)
                 configuration.discovery.registry.fallback = fallback
                 if fallback == .proxy {
@@ -57,7 +60,8 @@ extension FlagTable {
                     )
                 }
             },
-            "What a member does if all initial members have already registered: \"exit\" or \"join\"."
+            help:
+                "What a member does if all initial members have already registered: \"exit\" or \"join\"."
         ),
         discoveryFlag(
             "endpoints", "", .words(\.discovery.registry.endpoints),
@@ -98,14 +102,16 @@ extension FlagTable {
         _ name: String, _ defaultText: String, _ value: FlagValue, _ help: String
     ) -> Flag {
         Flag(
-            "discovery-\(name)", key: "discovery-config.\(name)", default: defaultText, .cluster,
-            value, help)
+            "discovery-\(name)", key: "discovery-config.\(name)", default: defaultText,
+            group: .cluster,
+            value: value, help: help)
     }
 
     private static func ignored(_ name: String, _ defaultText: String) -> Flag {
         Flag(
-            "discovery-\(name)", key: "discovery-config.\(name)", default: defaultText, .other,
-            .withoutEffect(shortLivedRequests), .anyDuration,
-            "Accepted for compatibility with etcd.")
+            "discovery-\(name)", key: "discovery-config.\(name)", default: defaultText,
+            group: .other,
+            support: .withoutEffect(shortLivedRequests), value: .anyDuration,
+            help: "Accepted for compatibility with etcd.")
     }
 }

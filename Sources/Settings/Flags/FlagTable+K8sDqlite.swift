@@ -95,15 +95,16 @@ extension FlagTable {
     private static func flag(
         _ name: String, _ defaultText: String, _ value: FlagValue, _ help: String
     ) -> Flag {
-        Flag(name, key: nil, default: defaultText, .member, value, help)
+        Flag(name, key: nil, default: defaultText, group: .member, value: value, help: help)
     }
 
     private static func ignored(
         _ name: String, _ defaultText: String, _ reason: String, _ value: FlagValue
     ) -> Flag {
         Flag(
-            name, key: nil, default: defaultText, .member, .withoutEffect(reason), value,
-            "Accepted for compatibility with k8s-dqlite.")
+            name, key: nil, default: defaultText, group: .member, support: .withoutEffect(reason),
+            value: value,
+            help: "Accepted for compatibility with k8s-dqlite.")
     }
 
     /// Parses a listen address in Go's syntax; an empty host means all interfaces.

@@ -30,69 +30,79 @@ extension FlagTable {
 
     static let limits: [Flag] = [
         Flag(
-            "max-request-bytes", default: "1572864", .limits,
-            .limit(\.maxRequestBytes, in: 0...ReplicaLimits.requestBytesMax),
-            "Maximum size of a client request in bytes, up to \(ReplicaLimits.requestBytesMax)."),
-        Flag(
-            "max-txn-ops", default: "128", .limits,
-            .limit(\.maxTxnOps, in: 0...1_000_000), "Maximum number of operations in a transaction."
+            "max-request-bytes", default: "1572864", group: .limits,
+            value: .limit(\.maxRequestBytes, in: 0...ReplicaLimits.requestBytesMax),
+            help:
+                "Maximum size of a client request in bytes, up to \(ReplicaLimits.requestBytesMax)."
         ),
         Flag(
-            "max-concurrent-streams", default: "4294967295", .limits,
-            .limit(\.maxConcurrentStreams, in: 1...UInt32.max, zeroMeans: UInt32.max),
-            "Maximum concurrent streams per client connection. The default is treated as 16384 to bound memory use."
+            "max-txn-ops", default: "128", group: .limits,
+            value: .limit(\.maxTxnOps, in: 0...1_000_000),
+            help: "Maximum number of operations in a transaction."
         ),
         Flag(
-            "quota-backend-bytes", default: "0", .limits,
-            .custom("bytes") { text, configuration throws(ValueError) in
+            "max-concurrent-streams", default: "4294967295", group: .limits,
+            value: .limit(\.maxConcurrentStreams, in: 1...UInt32.max, zeroMeans: UInt32.max),
+            help:
+                "Maximum concurrent streams per client connection. The default is treated as 16384 to bound memory use."
+        ),
+        Flag(
+            "quota-backend-bytes", default: "0", group: .limits,
+            value: .custom("bytes") { text, configuration throws(ValueError) in
                 let bytes = try FlagValue.requireInteger(text, in: Int64.min...Int64.max)
                 configuration.quotaBackendBytes =
                     bytes < 0 ? nil : (bytes == 0 ? defaultQuotaBytes : bytes)
             },
-            "Database size quota in bytes. 0 means 8 GiB (2 GiB in etcd), and a negative value disables the quota."
+            help:
+                "Database size quota in bytes. 0 means 8 GiB (2 GiB in etcd), and a negative value disables the quota."
         ),
         Flag(
-            "auto-compaction-mode", default: "periodic", .limits,
-            .custom("word") { text, _ throws(ValueError) in
+            "auto-compaction-mode", default: "periodic", group: .limits,
+            value: .custom("word") { text, _ throws(ValueError) in
                 guard ["", "periodic", "revision"].contains(text) else {
                     throw ValueError(expected: "\"periodic\" or \"revision\"")
                 }
             },
-            "How to interpret --auto-compaction-retention: \"periodic\" (time) or \"revision\" (revisions)."
+            help:
+                "How to interpret --auto-compaction-retention: \"periodic\" (time) or \"revision\" (revisions)."
         ),
         Flag(
-            "auto-compaction-retention", default: "0", .limits, .anyText,
-            """
-            History that auto-compaction retains: hours or a duration in periodic mode, a number of \
-            revisions in revision mode. 0 disables auto-compaction.
-            """),
+            "auto-compaction-retention", default: "0", group: .limits, value: .anyText,
+            help: """
+                History that auto-compaction retains: hours or a duration in periodic mode, a number of \
+                revisions in revision mode. 0 disables auto-compaction.
+                """),
         Flag(
-            "compaction-batch-limit", default: "\(defaultCompactionBatch)", .limits,
+            "compaction-batch-limit", default: "\(defaultCompactionBatch)", group: .limits,
             former: ["experimental-compaction-batch-limit"],
-            .custom("number") { text, configuration throws(ValueError) in
+            value: .custom("number") { text, configuration throws(ValueError) in
                 let limit = try FlagValue.requireInteger(text, in: Int.min...Int.max)
                 configuration.compactionBatchLimit =
                     limit <= 0 ? defaultCompactionBatch : min(limit, 1_000_000)
             },
-            "Maximum number of revisions that one compaction batch deletes. Values above 10000 are treated as 10000."
+            help:
+                "Maximum number of revisions that one compaction batch deletes. Values above "
+                + "10000 are treated as 10000."
         ),
         Flag(
-            "compaction-sleep-interval", default: "10ms", .limits,
+            "compaction-sleep-interval", default: "10ms", group: .limits,
             former: ["experimental-compaction-sleep-interval"],
-            .duration(\.compactionSleepInterval), "Pause between compaction batches."),
+            value: .duration(\.compactionSleepInterval), help: "Pause between compaction batches."),
         Flag(
-            "martlet-cleanup-interval", default: "24h", .limits, .period(\.cleanupInterval),
-            """
-            Interval between cleanups, which remove overwritten values that outlive compaction. Each \
-            rewrites the large values that were updated. "etcdctl defrag --cluster" starts one now.
-            """),
+            "martlet-cleanup-interval", default: "24h", group: .limits,
+            value: .period(\.cleanupInterval),
+            help: """
+                Interval between cleanups, which remove overwritten values that outlive compaction. Each \
+                rewrites the large values that were updated. "etcdctl defrag --cluster" starts one now.
+                """),
     ]
 
     static let service: [Flag] = [
         Flag(
-            "watch-progress-notify-interval", default: "10m", .service,
+            "watch-progress-notify-interval", default: "10m", group: .service,
             former: ["experimental-watch-progress-notify-interval"],
-            .custom(FlagValue.durationPlaceholder) { text, configuration throws(ValueError) in
+            value: .custom(FlagValue.durationPlaceholder) {
+                text, configuration throws(ValueError) in
                 let interval = try FlagValue.requireDuration(text, atLeast: .zero)
                 configuration.watchProgressNotifyInterval =
                     interval == .zero
@@ -100,110 +110,127 @@ extension FlagTable {
                 if interval != .zero, interval < minimumProgressInterval {
                     configuration.parserWarnings.append("using the minimum of 100ms, as etcd does")
                 }
-            }, "Interval between progress notifications on an idle watch. The minimum is 100ms."),
+            },
+            help: "Interval between progress notifications on an idle watch. The minimum is 100ms."),
         Flag(
-            "grpc-keepalive-min-time", default: "5s", .service, .duration(\.keepaliveMinTime),
-            "Minimum interval that a client must leave between keepalive pings."),
+            "grpc-keepalive-min-time", default: "5s", group: .service,
+            value: .duration(\.keepaliveMinTime),
+            help: "Minimum interval that a client must leave between keepalive pings."),
         Flag(
-            "grpc-keepalive-interval", default: "2h", .service, .duration(\.keepaliveInterval),
-            "Idle time after which the server pings a client. 0 disables these pings."),
+            "grpc-keepalive-interval", default: "2h", group: .service,
+            value: .duration(\.keepaliveInterval),
+            help: "Idle time after which the server pings a client. 0 disables these pings."),
         Flag(
-            "grpc-keepalive-timeout", default: "20s", .service, .duration(\.keepaliveTimeout),
-            "How long the server waits for the response to a keepalive ping. 0 disables the timeout."
+            "grpc-keepalive-timeout", default: "20s", group: .service,
+            value: .duration(\.keepaliveTimeout),
+            help:
+                "How long the server waits for the response to a keepalive ping. 0 disables the timeout."
         ),
         Flag(
-            "cors", default: "*", .service, .words(\.corsOrigins),
-            "Origins that are allowed for cross-origin (CORS) requests."),
+            "cors", default: "*", group: .service, value: .words(\.corsOrigins),
+            help: "Origins that are allowed for cross-origin (CORS) requests."),
         Flag(
-            "host-whitelist", default: "*", .service, .words(\.hostWhitelist),
-            "Host headers that are accepted in HTTP requests without TLS."),
+            "host-whitelist", default: "*", group: .service, value: .words(\.hostWhitelist),
+            help: "Host headers that are accepted in HTTP requests without TLS."),
         Flag(
-            "enable-grpc-gateway", default: "true", .service,
-            .boolean(\.enableGRPCGateway), "Serve the gRPC gateway (JSON over HTTP) at /v3/."),
+            "enable-grpc-gateway", default: "true", group: .service,
+            value: .boolean(\.enableGRPCGateway),
+            help: "Serve the gRPC gateway (JSON over HTTP) at /v3/."),
         Flag(
-            "enable-v2", default: "false", .service, .boolean(\.enableV2),
-            "Serve etcd's v2 API at /v2/."),
+            "enable-v2", default: "false", group: .service, value: .boolean(\.enableV2),
+            help: "Serve etcd's v2 API at /v2/."),
         Flag(
-            "martlet-status-page", default: "true", .service, .boolean(\.servesStatusPage),
-            "Serve a read-only status page at / on the client and metrics ports. If it is off and authentication "
+            "martlet-status-page", default: "true", group: .service,
+            value: .boolean(\.servesStatusPage),
+            help:
+                "Serve a read-only status page at / on the client and metrics ports. If it is off and authentication "
                 + "is on, \"martlet status\" needs a user."),
         Flag(
-            "metrics", default: "basic", .service, .choice(\.metricsLevel, else: .basic),
-            "Level of detail of metrics: \"basic\", or \"extensive\" to add gRPC latency histograms."
+            "metrics", default: "basic", group: .service,
+            value: .choice(\.metricsLevel, else: .basic),
+            help:
+                "Level of detail of metrics: \"basic\", or \"extensive\" to add gRPC latency histograms."
         ),
         Flag(
-            "enable-pprof", default: "false", .service,
-            .withoutEffect("Martlet is not a Go program and has no pprof endpoint"), .anyBoolean,
-            "Serve Go pprof profiles."),
+            "enable-pprof", default: "false", group: .service,
+            support: .withoutEffect("Martlet is not a Go program and has no pprof endpoint"),
+            value: .anyBoolean,
+            help: "Serve Go pprof profiles."),
     ]
 
     static let logging: [Flag] = [
         Flag(
-            "log-level", default: "info", .logging,
-            .custom("word") { text, configuration throws(ValueError) in
+            "log-level", default: "info", group: .logging,
+            value: .custom("word") { text, configuration throws(ValueError) in
                 let word = text.isEmpty ? "info" : text.lowercased()
                 configuration.logLevel = try FlagValue.requireChoice(word)
-            }, "Minimum log level: debug, info, warn, error, panic or fatal."),
+            }, help: "Minimum log level: debug, info, warn, error, panic or fatal."),
         Flag(
-            "log-format", default: "json", .logging, .choice(\.logFormat),
-            "Log format: json or console."),
+            "log-format", default: "json", group: .logging, value: .choice(\.logFormat),
+            help: "Log format: json or console."),
         Flag(
-            "log-outputs", default: "default", .logging, former: ["log-output"],
-            .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueError) in
+            "log-outputs", default: "default", group: .logging, former: ["log-output"],
+            value: .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueError) in
                 configuration.logOutputs = try LogOutput.list(text)
             },
-            "Log destinations: stderr, stdout or file paths. \"default\" and \"systemd/journal\" mean stderr."
+            help:
+                "Log destinations: stderr, stdout or file paths. \"default\" and \"systemd/journal\" mean stderr."
         ),
         Flag(
-            "warning-apply-duration", default: "100ms", .logging,
-            former: ["experimental-warning-apply-duration"], .duration(\.warningApplyDuration),
-            "Log a warning if applying queued requests takes longer than this. 0 disables the warning."
+            "warning-apply-duration", default: "100ms", group: .logging,
+            former: ["experimental-warning-apply-duration"],
+            value: .duration(\.warningApplyDuration),
+            help:
+                "Log a warning if applying queued requests takes longer than this. 0 disables the warning."
         ),
         Flag(
-            "warning-unary-request-duration", default: "300ms", .logging,
+            "warning-unary-request-duration", default: "300ms", group: .logging,
             former: ["experimental-warning-unary-request-duration"],
-            .duration(\.warningUnaryRequestDuration),
-            "Log a warning, with the key, if a unary request takes longer than this. 0 disables the warning."
+            value: .duration(\.warningUnaryRequestDuration),
+            help:
+                "Log a warning, with the key, if a unary request takes longer than this. 0 disables the warning."
         ),
         Flag(
-            "logger", default: "zap", .logging,
-            .withoutEffect("there is only one logger; see --log-format"), .anyText,
-            "Logging library that etcd uses."),
+            "logger", default: "zap", group: .logging,
+            support: .withoutEffect("there is only one logger; see --log-format"), value: .anyText,
+            help: "Logging library that etcd uses."),
         Flag(
-            "debug", default: "false", .logging,
-            .custom("") { text, configuration throws(ValueError) in
+            "debug", default: "false", group: .logging,
+            value: .custom("") { text, configuration throws(ValueError) in
                 if try FlagValue.requireBoolean(text) { configuration.logLevel = .debug }
-            }, "Same as --log-level=debug (from etcd 3.4)."),
+            }, help: "Same as --log-level=debug (from etcd 3.4)."),
         Flag(
-            "log-package-levels", default: "", .logging,
-            .withoutEffect("there are no per-package levels; use --log-level"),
-            .anyText,
-            "Per-package log levels (from etcd 3.4)."),
+            "log-package-levels", default: "", group: .logging,
+            support: .withoutEffect("there are no per-package levels; use --log-level"),
+            value: .anyText,
+            help: "Per-package log levels (from etcd 3.4)."),
         Flag(
-            "enable-log-rotation", default: "false", .logging,
-            .boolean(\.enableLogRotation),
-            "Rotate log files by size. To use logrotate instead, leave this off and send SIGHUP to reopen the files."
+            "enable-log-rotation", default: "false", group: .logging,
+            value: .boolean(\.enableLogRotation),
+            help:
+                "Rotate log files by size. To use logrotate instead, leave this off and send "
+                + "SIGHUP to reopen the files."
         ),
         Flag(
             "log-rotation-config-json",
             default:
                 #"{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}"#,
-            .logging,
-            .custom("json") { text, configuration throws(ValueError) in
+            group: .logging,
+            value: .custom("json") { text, configuration throws(ValueError) in
                 // As in etcd, the value is parsed only if --enable-log-rotation, which is applied first, is on.
                 guard configuration.enableLogRotation else { return }
                 let (rotation, ineffective) = try Rotation.reading(json: text)
                 configuration.logRotation = rotation
                 configuration.parserWarnings += ineffective
             },
-            """
-            Settings for --enable-log-rotation: maxsize in MiB, maxage in days (0 means no limit) and \
-            maxbackups (0 means 100).
-            """
+            help: """
+                Settings for --enable-log-rotation: maxsize in MiB, maxage in days (0 means no limit) and \
+                maxbackups (0 means 100).
+                """
         ),
         Flag(
-            "martlet-audit-log", default: "", .logging,
-            .custom("place") { text, configuration throws(ValueError) in
+            "martlet-audit-log", default: "", group: .logging,
+            value: .custom("place") { text, configuration throws(ValueError) in
                 configuration.auditLogOutput =
                     switch text {
                     case "": nil
@@ -212,27 +239,28 @@ extension FlagTable {
                     default: .file(path: text)
                     }
             },
-            """
-            Audit log destination: stderr, stdout or a file path. Each request is logged as a line of JSON \
-            with its user, source address, keys and cost.
-            """),
+            help: """
+                Audit log destination: stderr, stdout or a file path. Each request is logged as a line of JSON \
+                with its user, source address, keys and cost.
+                """),
         Flag(
-            "martlet-audit-log-max-bytes", default: "104857600", .logging,
-            .size { $0.auditRotation.bytesMax = $1 == 0 ? nil : Int($1) },
-            "Size in bytes at which the audit log file is rotated. 0 disables rotation."),
+            "martlet-audit-log-max-bytes", default: "104857600", group: .logging,
+            value: .size { $0.auditRotation.bytesMax = $1 == 0 ? nil : Int($1) },
+            help: "Size in bytes at which the audit log file is rotated. 0 disables rotation."),
         Flag(
-            "martlet-audit-log-backups", default: "5", .logging,
-            .integer(\.auditRotation.backups, in: 0...1000),
-            "Number of rotated audit log files to retain, named PATH.1 (the newest), PATH.2 and so on."
+            "martlet-audit-log-backups", default: "5", group: .logging,
+            value: .integer(\.auditRotation.backups, in: 0...1000),
+            help:
+                "Number of rotated audit log files to retain, named PATH.1 (the newest), PATH.2 and so on."
         ),
     ]
 
     static let integrity: [Flag] = [
         Flag(
-            "feature-gates", default: "", .integrity, .withoutEffect(gatesAreFixed),
-            .custom(FlagValue.listPlaceholder) { text, _ throws(ValueError) in
+            "feature-gates", default: "", group: .integrity, support: .withoutEffect(gatesAreFixed),
+            value: .custom(FlagValue.listPlaceholder) { text, _ throws(ValueError) in
                 try FeatureGate.validate(text)
-            }, "etcd feature gates, as Name=true,Other=false."),
+            }, help: "etcd feature gates, as Name=true,Other=false."),
         gate("experimental-initial-corrupt-check", .initialCorruptCheck, checksAreOn),
         gate("experimental-compact-hash-check-enabled", .compactHashCheck, checksAreOn),
         gate("experimental-enable-lease-checkpoint", .leaseCheckpoint, leasesAreCheckpointed),
@@ -267,8 +295,9 @@ extension FlagTable {
         default defaultText: String = "false"
     ) -> Flag {
         Flag(
-            name, default: defaultText, .integrity, .withoutEffect(reason), .anyBoolean,
-            "Deprecated form of the feature gate \(gate.rawValue).")
+            name, default: defaultText, group: .integrity, support: .withoutEffect(reason),
+            value: .anyBoolean,
+            help: "Deprecated form of the feature gate \(gate.rawValue).")
     }
 
     /// A flag without effect that also has a deprecated name with the prefix "experimental-".
@@ -276,8 +305,9 @@ extension FlagTable {
         _ name: String, _ defaultText: String, _ reason: String, _ value: FlagValue
     ) -> Flag {
         Flag(
-            name, default: defaultText, .integrity, .withoutEffect(reason),
-            former: ["experimental-\(name)"], value, "Accepted for compatibility with etcd.")
+            name, default: defaultText, group: .integrity, support: .withoutEffect(reason),
+            former: ["experimental-\(name)"], value: value,
+            help: "Accepted for compatibility with etcd.")
     }
 }
 

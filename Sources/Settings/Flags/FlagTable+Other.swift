@@ -16,9 +16,10 @@ extension FlagTable {
         ignored("backend-batch-interval", "100ms", notThisEngine, .anyDuration),
         ignored("backend-batch-limit", "10000", notThisEngine, .anyNumber),
         Flag(
-            "backend-bbolt-freelist-type", default: "map", .other, .withoutEffect(notThisEngine),
-            former: ["experimental-backend-bbolt-freelist-type"], .anyText,
-            "Accepted for compatibility with etcd."),
+            "backend-bbolt-freelist-type", default: "map", group: .other,
+            support: .withoutEffect(notThisEngine),
+            former: ["experimental-backend-bbolt-freelist-type"], value: .anyText,
+            help: "Accepted for compatibility with etcd."),
         ignored("max-snapshots", "5", "the database file is the only snapshot", .anyNumber),
         ignored("max-wals", "5", "the WAL is truncated at each checkpoint", .anyNumber),
     ]
@@ -39,8 +40,9 @@ extension FlagTable {
         _ name: String, _ defaultText: String, _ reason: String, _ value: FlagValue
     ) -> Flag {
         Flag(
-            name, default: defaultText, .other, .withoutEffect(reason), value,
-            "Accepted for compatibility with etcd.")
+            name, default: defaultText, group: .other, support: .withoutEffect(reason),
+            value: value,
+            help: "Accepted for compatibility with etcd.")
     }
 
     /// A flag for which any non-default value makes a first start fail.
@@ -48,8 +50,8 @@ extension FlagTable {
         _ name: String, _ defaultText: String, _ reason: String, _ value: FlagValue
     ) -> Flag {
         Flag(
-            name, default: defaultText, .other, .refused(reason), value,
-            "Accepted for compatibility with etcd.")
+            name, default: defaultText, group: .other, support: .refused(reason), value: value,
+            help: "Accepted for compatibility with etcd.")
     }
 }
 

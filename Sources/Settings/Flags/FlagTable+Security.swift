@@ -9,58 +9,71 @@ extension FlagTable {
 
     private static let clientSecurity: [Flag] = [
         Flag(
-            "cert-file", key: "client-transport-security.cert-file", default: "", .security,
-            .text(\.certFile),
-            "Server certificate for client connections (PEM, including its chain)."),
+            "cert-file", key: "client-transport-security.cert-file", default: "", group: .security,
+            value: .text(\.certFile),
+            help: "Server certificate for client connections (PEM, including its chain)."),
         Flag(
-            "key-file", key: "client-transport-security.key-file", default: "", .security,
-            .text(\.keyFile), "Private key for --cert-file."),
+            "key-file", key: "client-transport-security.key-file", default: "", group: .security,
+            value: .text(\.keyFile), help: "Private key for --cert-file."),
         Flag(
             "trusted-ca-file", key: "client-transport-security.trusted-ca-file", default: "",
-            .security, .text(\.trustedCAFile),
-            "CA for verifying client certificates. If set, clients must present a certificate (mTLS)."
+            group: .security, value: .text(\.trustedCAFile),
+            help:
+                "CA for verifying client certificates. If set, clients must present a certificate (mTLS)."
         ),
         Flag(
             "client-cert-auth", key: "client-transport-security.client-cert-auth", default: "false",
-            .security, .boolean(\.clientCertAuth),
-            "Require clients to present a certificate (mTLS)."),
+            group: .security, value: .boolean(\.clientCertAuth),
+            help: "Require clients to present a certificate (mTLS)."),
         Flag(
-            "tls-min-version", default: "TLS1.2", .security, .tlsVersion(\.tlsMinVersion),
-            "Minimum TLS version: TLS1.2 or TLS1.3."),
+            "tls-min-version", default: "TLS1.2", group: .security,
+            value: .tlsVersion(\.tlsMinVersion),
+            help: "Minimum TLS version: TLS1.2 or TLS1.3."),
         Flag(
-            "tls-max-version", default: "", .security, .tlsVersion(\.tlsMaxVersion),
-            "Maximum TLS version. If empty, the newest supported version is allowed."),
+            "tls-max-version", default: "", group: .security, value: .tlsVersion(\.tlsMaxVersion),
+            help: "Maximum TLS version. If empty, the newest supported version is allowed."),
         Flag(
-            "cipher-suites", default: "", .security,
-            .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueError) in
+            "cipher-suites", default: "", group: .security,
+            value: .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueError) in
                 (configuration.cipherSuites, configuration.obsoleteCipherSuites) =
                     try CipherSuite.list(text)
             },
-            "TLS 1.2 cipher suites, by IANA name. If empty, a secure default is used. Obsolete suites are ignored."
+            help:
+                "TLS 1.2 cipher suites, by IANA name. If empty, a secure default is used. Obsolete suites are ignored."
         ),
         Flag(
-            "auto-tls", key: "client-transport-security.auto-tls", default: "false", .security,
-            .boolean(\.autoTLS),
-            "Generate a self-signed certificate for client connections if --cert-file is not set."),
+            "auto-tls", key: "client-transport-security.auto-tls", default: "false",
+            group: .security,
+            value: .boolean(\.autoTLS),
+            help:
+                "Generate a self-signed certificate for client connections if --cert-file is not set."
+        ),
         Flag(
             "client-cert-allowed-hostname", key: "client-transport-security.allowed-hostname",
-            default: "", .security, .words(\.clientAllowedHostnames),
-            "Allowed host names. A client certificate must be valid for one of them."),
+            default: "", group: .security, value: .words(\.clientAllowedHostnames),
+            help: "Allowed host names. A client certificate must be valid for one of them."),
         Flag(
-            "client-crl-file", key: nil, default: "", .security, .text(\.clientCRLFile),
-            "Certificate revocation lists (PEM or DER) for client certificates."),
+            "client-crl-file", key: nil, default: "", group: .security,
+            value: .text(\.clientCRLFile),
+            help: "Certificate revocation lists (PEM or DER) for client certificates."),
         Flag(
             "client-cert-file", key: "client-transport-security.client-cert-file", default: "",
-            .security, .withoutEffect("the server never connects to itself as a client"), .anyText,
-            "Certificate that the server presents when it acts as a client."),
+            group: .security,
+            support: .withoutEffect("the server never connects to itself as a client"),
+            value: .anyText,
+            help: "Certificate that the server presents when it acts as a client."),
         Flag(
             "client-key-file", key: "client-transport-security.client-key-file", default: "",
-            .security, .withoutEffect("the server never connects to itself as a client"), .anyText,
-            "Private key for --client-cert-file."),
+            group: .security,
+            support: .withoutEffect("the server never connects to itself as a client"),
+            value: .anyText,
+            help: "Private key for --client-cert-file."),
         Flag(
-            "self-signed-cert-validity", default: "1", .security,
-            .limit(\.selfSignedCertValidityYears, in: 1...100, zeroMeans: 1),
-            "Validity in years of the certificates that --auto-tls and --peer-auto-tls generate."),
+            "self-signed-cert-validity", default: "1", group: .security,
+            value: .limit(\.selfSignedCertValidityYears, in: 1...100, zeroMeans: 1),
+            help:
+                "Validity in years of the certificates that --auto-tls and --peer-auto-tls generate."
+        ),
     ]
 
     /// Help text shared by two flags; ``PeerTLSSettings`` gives the same warning at startup.
@@ -99,24 +112,30 @@ extension FlagTable {
         Flag(
             "peer-skip-client-san-verification",
             key: "peer-transport-security.skip-client-san-verification", default: "false",
-            .security, former: ["experimental-peer-skip-client-san-verification"],
-            .boolean(\.peerTLS.skipsClientSANVerification),
-            "Skip checking a peer's address against the SANs of its certificate. \(impersonationWarning)"
+            group: .security, former: ["experimental-peer-skip-client-san-verification"],
+            value: .boolean(\.peerTLS.skipsClientSANVerification),
+            help:
+                "Skip checking a peer's address against the SANs of its certificate. \(impersonationWarning)"
         ),
         Flag(
-            "peer-crl-file", key: nil, default: "", .security,
-            .text(\.peerTLS.crlFile),
-            "Certificate revocation lists (PEM or DER) for incoming and outgoing peer connections."),
+            "peer-crl-file", key: nil, default: "", group: .security,
+            value: .text(\.peerTLS.crlFile),
+            help:
+                "Certificate revocation lists (PEM or DER) for incoming and outgoing peer connections."
+        ),
         Flag(
-            "peer-auto-tls", key: "peer-transport-security.auto-tls", default: "false", .security,
-            .boolean(\.peerTLS.autoTLS),
-            "Generate a self-signed certificate for peer connections. Peers are then not verified."),
+            "peer-auto-tls", key: "peer-transport-security.auto-tls", default: "false",
+            group: .security,
+            value: .boolean(\.peerTLS.autoTLS),
+            help:
+                "Generate a self-signed certificate for peer connections. Peers are then not verified."
+        ),
         Flag(
-            "martlet-ca-dir", default: "", .security, .text(\.caDirectory),
-            """
-            Folder with the key of a managed CA, with which the member renews its certificates and admits hosts \
-            that have a token. "martlet cluster create", "martlet join" and "martlet ca adopt" set it.
-            """),
+            "martlet-ca-dir", default: "", group: .security, value: .text(\.caDirectory),
+            help: """
+                Folder with the key of a managed CA, with which the member renews its certificates and admits hosts \
+                that have a token. "martlet cluster create", "martlet join" and "martlet ca adopt" set it.
+                """),
     ]
 
     private static func peer(
@@ -124,31 +143,34 @@ extension FlagTable {
         _ help: String
     ) -> Flag {
         Flag(
-            name, key: "peer-transport-security.\(key)", default: defaultText, .security, value,
-            help)
+            name, key: "peer-transport-security.\(key)", default: defaultText, group: .security,
+            value: value,
+            help: help)
     }
 
     static let auth: [Flag] = [
         Flag(
-            "auth-token", default: "simple", .auth,
-            .custom("text") { text, configuration throws(ValueError) in
+            "auth-token", default: "simple", group: .auth,
+            value: .custom("text") { text, configuration throws(ValueError) in
                 configuration.authToken = try AuthTokenSetting(text)
             },
-            """
-            Type of authentication token: "simple" or \
-            "jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=10m".
-            """),
+            help: """
+                Type of authentication token: "simple" or \
+                "jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=10m".
+                """),
         Flag(
-            "auth-token-ttl", default: "300", .auth,
-            .limit(\.authTokenTTLSeconds, in: 1...Int(Int32.max), zeroMeans: 300),
-            "Seconds after its last use at which a simple token expires."),
+            "auth-token-ttl", default: "300", group: .auth,
+            value: .limit(\.authTokenTTLSeconds, in: 1...Int(Int32.max), zeroMeans: 300),
+            help: "Seconds after its last use at which a simple token expires."),
         Flag(
-            "martlet-anonymous-status", default: "false", .auth, .boolean(\.allowsAnonymousStatus),
-            "Allow Status and MemberList without a login, as etcd did up to 3.5.27. RabbitMQ and Patroni need this "
+            "martlet-anonymous-status", default: "false", group: .auth,
+            value: .boolean(\.allowsAnonymousStatus),
+            help:
+                "Allow Status and MemberList without a login, as etcd did up to 3.5.27. RabbitMQ and Patroni need this "
                 + "if authentication is on."),
         Flag(
-            "bcrypt-cost", default: "10", .auth,
-            .custom("number") { text, configuration throws(ValueError) in
+            "bcrypt-cost", default: "10", group: .auth,
+            value: .custom("number") { text, configuration throws(ValueError) in
                 let cost: Int = try FlagValue.requireInteger(text, in: 0...Int.max)
                 let isInRange = (4...31).contains(cost)
                 configuration.bcryptCost = isInRange ? cost : 10
@@ -156,19 +178,22 @@ extension FlagTable {
                     configuration.parserWarnings.append(
                         "using 10, because the cost must be between 4 and 31")
                 }
-            }, "bcrypt cost for hashing passwords, from 4 to 31. Each increment doubles the time."),
+            },
+            help:
+                "bcrypt cost for hashing passwords, from 4 to 31. Each increment doubles the time."),
     ]
 
     static let unsafe: [Flag] = [
         Flag(
-            "unsafe-no-fsync", default: "false", .unsafe, .boolean(\.unsafeNoFsync),
-            "Disable fsync. A host crash or power failure loses acknowledged writes."),
+            "unsafe-no-fsync", default: "false", group: .unsafe, value: .boolean(\.unsafeNoFsync),
+            help: "Disable fsync. A host crash or power failure loses acknowledged writes."),
         Flag(
-            "force-new-cluster", default: "false", .unsafe, .boolean(\.forceNewCluster),
-            """
-            Recover from permanent quorum loss: keep this member's data and remove all other members, \
-            once. Set it on one member only, and remove it afterwards.
-            """
+            "force-new-cluster", default: "false", group: .unsafe,
+            value: .boolean(\.forceNewCluster),
+            help: """
+                Recover from permanent quorum loss: keep this member's data and remove all other members, \
+                once. Set it on one member only, and remove it afterwards.
+                """
         ),
     ]
 }

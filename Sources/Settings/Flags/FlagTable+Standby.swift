@@ -48,17 +48,17 @@ extension FlagTable {
     /// The certificates come first, because they decide the scheme of an endpoint that has none.
     static let standby: [Flag] = [
         Flag(
-            "martlet-standby-cacert", default: "", .standby, .text(\.standby.caFile),
-            "CA certificates of the source. Defaults to the system's CAs."),
+            "martlet-standby-cacert", default: "", group: .standby, value: .text(\.standby.caFile),
+            help: "CA certificates of the source. Defaults to the system's CAs."),
         Flag(
-            "martlet-standby-cert", default: "", .standby, .text(\.standby.certFile),
-            "Client certificate for the source."),
+            "martlet-standby-cert", default: "", group: .standby, value: .text(\.standby.certFile),
+            help: "Client certificate for the source."),
         Flag(
-            "martlet-standby-key", default: "", .standby, .text(\.standby.keyFile),
-            "Private key of that certificate."),
+            "martlet-standby-key", default: "", group: .standby, value: .text(\.standby.keyFile),
+            help: "Private key of that certificate."),
         Flag(
-            "martlet-standby-of", default: "", .standby,
-            .custom(FlagValue.urlsPlaceholder) { text, configuration throws(ValueError) in
+            "martlet-standby-of", default: "", group: .standby,
+            value: .custom(FlagValue.urlsPlaceholder) { text, configuration throws(ValueError) in
                 let isPlain =
                     configuration.standby.caFile.isEmpty && configuration.standby.certFile.isEmpty
                 configuration.standby.endpoints = try MemberSeeds.words(of: text).map {
@@ -66,28 +66,34 @@ extension FlagTable {
                     try EndpointURL(endpoint: word, defaultScheme: isPlain ? .http : .https)
                 }
             },
-            "Client URLs of an etcd or Martlet cluster. A new cluster becomes a read-only standby of this source."
+            help:
+                "Client URLs of an etcd or Martlet cluster. A new cluster becomes a read-only standby of this source."
         ),
         Flag(
-            "martlet-standby-discover-members", default: "false", .standby,
-            .boolean(\.standby.discoversMembers),
-            "Also use the client URLs in the source's member list, so that its members can be replaced."
+            "martlet-standby-discover-members", default: "false", group: .standby,
+            value: .boolean(\.standby.discoversMembers),
+            help:
+                "Also use the client URLs in the source's member list, so that its members can be replaced."
         ),
         Flag(
-            "martlet-standby-insecure-skip-tls-verify", default: "false", .standby,
-            .boolean(\.standby.skipsVerification),
-            "Skip verification of the source's certificate. Allows man-in-the-middle attacks."),
-        Flag(
-            "martlet-standby-user", default: "", .standby, .text(\.standby.user),
-            "NAME:PASSWORD, or NAME with --martlet-standby-password, of a user of the source with the role root."
+            "martlet-standby-insecure-skip-tls-verify", default: "false", group: .standby,
+            value: .boolean(\.standby.skipsVerification),
+            help: "Skip verification of the source's certificate. Allows man-in-the-middle attacks."
         ),
         Flag(
-            "martlet-standby-password", default: "", .standby, .text(\.standby.password),
-            "Password of that user. Prefer the environment variable."),
+            "martlet-standby-user", default: "", group: .standby, value: .text(\.standby.user),
+            help:
+                "NAME:PASSWORD, or NAME with --martlet-standby-password, of a user of the source with the role root."
+        ),
         Flag(
-            "martlet-standby-compare-interval", default: "5m", .standby,
-            .period(\.standby.compareInterval),
-            "Interval between comparisons with the source; at least 10 times as long as a comparison takes."
+            "martlet-standby-password", default: "", group: .standby,
+            value: .text(\.standby.password),
+            help: "Password of that user. Prefer the environment variable."),
+        Flag(
+            "martlet-standby-compare-interval", default: "5m", group: .standby,
+            value: .period(\.standby.compareInterval),
+            help:
+                "Interval between comparisons with the source; at least 10 times as long as a comparison takes."
         ),
     ]
 }

@@ -92,7 +92,7 @@ extension StandbyStore {
             while pages.reduce(0, { $0 + $1.byteCount }) < commandBytes, let key = rest.popFirst() {
                 pages.append(
                     try read { (keys, view) throws(StorageError) in
-                        try KeyPage(of: key, at: revision, keys, view)
+                        try KeyPage(of: key, at: revision, reader: keys, view: view)
                     })
             }
             for (page, outcome) in zip(

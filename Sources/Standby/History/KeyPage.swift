@@ -18,7 +18,7 @@ struct KeyPage {
     /// Reads keys until one of the maximums is reached, or until `limit`.
     init(
         from start: Bytes, before limit: Bytes? = nil, at revision: Int64, keysMax: Int = .max,
-        bytesMax: Int = .max, _ reader: KeyReader, _ view: StoreView
+        bytesMax: Int = .max, reader: KeyReader, view: StoreView
     ) throws(StorageError) {
         self.start = start
         end = limit
@@ -34,16 +34,17 @@ struct KeyPage {
                 return
             }
             let value = try cursor.withValue { Bytes(Array($0)) }
-            keys.append(WireKeyValue(key, cursor.record, value: value))
+            keys.append(WireKeyValue(key: key, record: cursor.record, value: value))
             byteCount += key.count + value.count
         }
     }
 
     /// One key, or its absence.
-    init(of key: [UInt8], at revision: Int64, _ reader: KeyReader, _ view: StoreView)
+    init(of key: [UInt8], at revision: Int64, reader: KeyReader, view: StoreView)
         throws(StorageError)
     {
-        try self.init(from: Bytes(key), before: Bytes(key + [0]), at: revision, reader, view)
+        try self.init(
+            from: Bytes(key), before: Bytes(key + [0]), at: revision, reader: reader, view: view)
     }
 
     /// etcd walks the whole range whatever the limit, so the range ends with the page.
@@ -84,13 +85,15 @@ extension StandbyStore {
         throws(StandbyFailure) -> KeyPage
     {
         try read { (keys, view) throws(StorageError) in
-            try KeyPage(from: key, at: revision, keysMax: keysMax, bytesMax: bytesMax, keys, view)
+            try KeyPage(
+                from: key, at: revision, keysMax: keysMax, bytesMax: bytesMax, reader: keys,
+                view: view)
         }
     }
 }
 
 extension WireKeyValue {
-    init(_ key: Bytes, _ record: KeyRecord, value: Bytes) {
+    init(key: Bytes, record: KeyRecord, value: Bytes) {
         self = .with {
             $0.key = key
             $0.value = value

@@ -113,7 +113,7 @@ extension StandbyStore {
 
     /// Whether a put is the standby's own version of its key, or can be a later one.
     private func fits(_ change: SourceChange) throws(StandbyFailure) -> Bool {
-        let theirs = WireKeyValue(change.key, change.record, value: change.value)
+        let theirs = WireKeyValue(key: change.key, record: change.record, value: change.value)
         return try read { (keys, _) throws(StorageError) in
             let ours = try change.key.withUnsafeBytes { (key) throws(StorageError) in
                 try keys.record(of: key)
@@ -123,7 +123,7 @@ extension StandbyStore {
             }
             guard theirs.modRevision <= revision else { return ours.version < theirs.version }
             return try keys.withChange(at: ours.revision) { _, record, value in
-                WireKeyValue(change.key, record, value: Bytes(Array(value))) == theirs
+                WireKeyValue(key: change.key, record: record, value: Bytes(Array(value))) == theirs
             } ?? false
         }
     }

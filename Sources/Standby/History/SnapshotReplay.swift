@@ -28,7 +28,8 @@ extension StandbyStore {
             }
             guard
                 try buffer.add(
-                    WireKeyValue(change.key, change.record, value: change.value), at: main)
+                    WireKeyValue(key: change.key, record: change.record, value: change.value),
+                    at: main)
             else {
                 throw .diverged("the source's history lacks revision \(buffer.lastRevision + 1)")
             }

@@ -71,8 +71,8 @@ final class SourceLink {
     private var nextStatus: Tick?
 
     init(
-        _ connection: any SourceConnection, to endpoint: EndpointURL, witness: Int64,
-        _ settings: StandbySettings,
+        connection: any SourceConnection, to endpoint: EndpointURL, witness: Int64,
+        settings: StandbySettings,
         now: Tick
     ) {
         self.connection = connection

@@ -108,7 +108,8 @@ final class SourceLinks {
             else { continue }
             candidates.append(
                 SourceLink(
-                    host.connect(to: endpoint), to: endpoint, witness: witness, settings, now: now))
+                    connection: host.connect(to: endpoint), to: endpoint, witness: witness,
+                    settings: settings, now: now))
             next = (index + 1, now.advanced(milliseconds: Self.dialMilliseconds))
             return
         }

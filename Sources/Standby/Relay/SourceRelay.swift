@@ -286,7 +286,8 @@ package final class SourceRelay {
             return try reader.read { (keys, view) throws(StorageError) in
                 guard !record.needsWitness else { return .witness }
                 let key = try (keys.newestPuts() + keys.lastChanges(count: 1)).first?.key ?? [0]
-                return .newestChange(try KeyPage(of: key, at: view.revision, keys, view))
+                return .newestChange(
+                    try KeyPage(of: key, at: view.revision, reader: keys, view: view))
             }
         } catch {
             throw .failed("the standby cannot read its database: \(error)")

@@ -23,7 +23,7 @@ struct ReplayedRevision {
     /// The last deleted key, and where the keys after it that the revision leaves alone begin, if that is known.
     private var run: (last: Bytes, end: KeyBounds.End?)?
 
-    init(_ revision: Int64, _ keys: KeyReader) throws(StorageError) {
+    init(revision: Int64, keys: KeyReader) throws(StorageError) {
         let cursor = try ChangeCursor(reader: keys, from: PackedRevision(main: revision))
         defer { cursor.close() }
         while try cursor.next(), cursor.revision.main == revision {

@@ -104,7 +104,7 @@ final class Rollback {
         succession.noteAttempt()
         let (source, header) = try endpoints.connect()
         try succession.noteSuccess()
-        let session = RollbackSession(store, source, at: header, number: number)
+        let session = RollbackSession(store: store, source: source, at: header, number: number)
         try session.verify()
         self.session = session
         recorded = now

@@ -40,7 +40,7 @@ final class RollbackSession: UrgentWork {
     private var goal: Goal?
     private var compacted: Int64 = 0
 
-    init(_ store: StandbyStore, _ source: SourceClient, at header: ResponseHeader, number: UInt64) {
+    init(store: StandbyStore, source: SourceClient, at header: ResponseHeader, number: UInt64) {
         self.store = store
         self.source = source
         self.number = number
@@ -148,7 +148,7 @@ final class RollbackSession: UrgentWork {
     }
 
     private func compareUsers() throws(StandbyFailure) {
-        let theirs = try UserMirror(store, source).users()
+        let theirs = try UserMirror(store: store, source: source).users()
         users.theirs = max(1, theirs.revision)
         let isEqual = try store.read { (keys, _) throws(StorageError) in
             try theirs.equals(usersOn: keys.connection)
@@ -221,7 +221,7 @@ final class RollbackSession: UrgentWork {
     private func send(_ revision: Int64, leases ours: [Int64: Int64]) throws(StandbyFailure) {
         try store.wait(milliseconds: 0)
         let changes = try store.read { (keys, _) throws(StorageError) in
-            try ReplayedRevision(revision, keys)
+            try ReplayedRevision(revision: revision, keys: keys)
         }
         // The rows are complete only if the rollback has kept them until now.
         try store.reload()

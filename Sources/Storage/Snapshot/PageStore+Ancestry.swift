@@ -39,7 +39,8 @@ extension PageStore {
             }
         }
         guard sum == snapshot.databaseHash else { return own.index }
-        let pages = SnapshotPages(snapshot, staged) { (page, output) throws(StorageError) in
+        let pages = SnapshotPages(state: snapshot, staged: staged) {
+            (page, output) throws(StorageError) in
             self.readers.enter(slot)
             defer { self.readers.leave(slot) }
             _ = try self.copyChecked(page, at: own.index, to: output)
@@ -58,7 +59,7 @@ private final class SnapshotPages: ReadOnlyPages {
         byteCount: PageLimits.pageBytes, alignment: 64)
 
     init(
-        _ state: StoreState, _ staged: StagedPages,
+        state: StoreState, staged: StagedPages,
         readLocal: @escaping (UInt32, UnsafeMutableRawPointer) throws(StorageError) -> Void
     ) {
         byteCount = Int(state.pageCount) * PageLimits.pageBytes

@@ -136,7 +136,7 @@ private struct SnapshotInstall {
         found = try meta.load()
         try meta.rewriteAndSync()
         let pages = try onDisk { () throws(DiskError) in
-            try StagedPages(disk, folder, database: files.3 ? files.0 : nil)
+            try StagedPages(disk: disk, folder: folder, database: files.3 ? files.0 : nil)
         }
         staged = try pages.load(manifest.extent, pageCount: manifest.state.pageCount) ? pages : nil
     }

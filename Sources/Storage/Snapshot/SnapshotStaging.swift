@@ -68,7 +68,7 @@ public final class SnapshotStaging {
             try disk.syncDirectory(directory)
         }
         let pages = try onDisk { () throws(DiskError) in
-            let pages = try StagedPages(disk, folder)
+            let pages = try StagedPages(disk: disk, folder: folder)
             // The files' directory entries must be durable before a manifest refers to their pages.
             try disk.syncDirectory(folder)
             return pages

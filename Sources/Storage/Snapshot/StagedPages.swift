@@ -49,9 +49,9 @@ final class StagedPages {
     /// Opens or creates the files, and ignores their contents until `load`.
     ///
     /// - Parameter database: the prefix's pages, if they have become the database file.
-    init(_ disk: any Disk, _ folder: String, database: (any DiskFile)? = nil) throws(DiskError) {
+    init(disk: any Disk, folder: String, database: (any DiskFile)? = nil) throws(DiskError) {
         file = try disk.open("\(folder)/pages", create: true)
-        prefix = try StagedPrefix(disk, folder, database: database)
+        prefix = try StagedPrefix(disk: disk, folder: folder, database: database)
     }
 
     /// Reads the index of the prefix, and verifies the records; returns false if any is missing or corrupt.

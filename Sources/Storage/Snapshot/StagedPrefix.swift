@@ -11,7 +11,7 @@ struct StagedPrefix {
     private let side: SideFile
 
     /// - Parameter database: the file with the pages, if it has left the folder.
-    init(_ disk: any Disk, _ folder: String, database: (any DiskFile)? = nil) throws(DiskError) {
+    init(disk: any Disk, folder: String, database: (any DiskFile)? = nil) throws(DiskError) {
         if let database {
             self.database = database
         } else {

@@ -155,7 +155,7 @@ extension LogStore {
                 let location = LogLocation(sequence: sequence, offset: start + offset)
                 table.append(index: record.index, term: record.term, location: location)
             case .hardState:
-                savedHardState = LogHardState(record, payload)
+                savedHardState = LogHardState(record: record, payload: payload)
             case .checkpointIntent:
                 savedIntent = Array(payload)
             case .truncation:
@@ -249,7 +249,7 @@ extension LogStore {
 }
 
 extension LogHardState {
-    init(_ record: LogRecordHeader, _ payload: UnsafeRawBufferPointer) {
+    init(record: LogRecordHeader, payload: UnsafeRawBufferPointer) {
         precondition(payload.count == Self.payloadBytes, "hard state of \(payload.count) bytes")
         self.init(
             term: record.term, vote: payload.load(at: 0, as: UInt64.self), commit: record.index)

@@ -265,7 +265,7 @@ extension RecoveredState {
             table.append(index: record.index, term: record.term, location: location)
         case .hardState:
             guard payload.count == LogHardState.payloadBytes else { throw corrupt("hard state") }
-            hardState = LogHardState(record, payload)
+            hardState = LogHardState(record: record, payload: payload)
         case .checkpointIntent:
             intent = Array(payload)
         case .truncation where record.index < table.base:

@@ -35,7 +35,7 @@ package final class GRPCChannel: ChannelInboundHandler, @unchecked Sendable {
         package var keepsSending = false
         package var hasSeveralResponses = false
 
-        package init(_ path: String, _ message: [UInt8]) {
+        package init(path: String, message: [UInt8]) {
             self.path = path
             self.message = message
         }

@@ -16,7 +16,7 @@ public enum HTTPClient {
         let bytesMax: Int?
 
         package init(
-            _ method: String, _ path: String, headers: [(String, String)], body: [UInt8],
+            method: String, path: String, headers: [(String, String)], body: [UInt8],
             timeoutsMax: Int, bytesMax: Int?
         ) {
             self.method = method
@@ -65,7 +65,7 @@ public enum HTTPClient {
         var destination = HTTPDestination(target: target, path: path, headers: headers)
         for _ in 0...redirectsMax {
             let request = Request(
-                method, destination.path, headers: destination.headers, body: body,
+                method: method, path: destination.path, headers: destination.headers, body: body,
                 timeoutsMax: timeoutsMax, bytesMax: bytesMax)
             let response = try HTTPConnection(to: destination.target, through: proxy)
                 .exchange(request, shouldContinue)

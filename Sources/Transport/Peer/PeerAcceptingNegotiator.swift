@@ -36,7 +36,9 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
         failed(
             ConnectionFailure(
                 .other,
-                "too many connections without a handshake; is something else using the peer port?"))
+                description:
+                    "too many connections without a handshake; is something else using the peer port?"
+            ))
         channel.close(promise: nil)
     }
 

@@ -104,7 +104,8 @@ struct PeerDial: Sendable {
         }
         let negotiator = PeerDialingNegotiator(self, settings: settings)
         guard channel.isActive else {
-            negotiator.failed(ConnectionFailure(.other, "the other side closed it at once"))
+            negotiator.failed(
+                ConnectionFailure(.other, description: "the other side closed it at once"))
             return
         }
         TCPKeepalive.standard.enable(on: channel)
@@ -116,7 +117,7 @@ struct PeerDial: Sendable {
             // TLS may have failed and closed the channel before the handshake handler was added.
             if !channel.isActive { handshake.end() }
         } catch {
-            negotiator.failed(ConnectionFailure(.other, "\(error)"))
+            negotiator.failed(ConnectionFailure(.other, description: "\(error)"))
             channel.close(promise: nil)
         }
     }
@@ -125,19 +126,25 @@ struct PeerDial: Sendable {
         switch error {
         case PeerResolverError.unknown:
             ConnectionFailure(
-                .unknownName, "\(url.host) has no address: is the name right, and does DNS know it?"
+                .unknownName,
+                description: "\(url.host) has no address: is the name right, and does DNS know it?"
             )
         case PeerResolverError.unassigned:
-            ConnectionFailure(.timedOut, "no route to \(url.host): the Service lacks that pod")
+            ConnectionFailure(
+                .timedOut, description: "no route to \(url.host): the Service lacks that pod")
         case PeerResolverError.timedOut:
             ConnectionFailure(
-                .lookupTimedOut, "DNS does not respond for \(url.host): are its name servers up?")
+                .lookupTimedOut,
+                description: "DNS does not respond for \(url.host): are its name servers up?")
         case ChannelError.connectTimeout:
-            ConnectionFailure(.timedOut, "connection timed out: is the host up and the port open?")
+            ConnectionFailure(
+                .timedOut, description: "connection timed out: is the host up and the port open?")
         case let error as NIOConnectionError:
             error.connectionErrors.first.map { failure(for: $0.error) }
-                ?? ConnectionFailure(.other, "\(error)")
-        default: ConnectionFailure(ConnectionFault(socketError: error), SystemErrorText.of(error))
+                ?? ConnectionFailure(.other, description: "\(error)")
+        default:
+            ConnectionFailure(
+                ConnectionFault(socketError: error), description: SystemErrorText.of(error))
         }
     }
 }

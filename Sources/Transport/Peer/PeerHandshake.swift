@@ -111,7 +111,7 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
             return
         }
         if let reason = negotiator.secured(event) {
-            negotiator.failed(ConnectionFailure(.scheme, reason))
+            negotiator.failed(ConnectionFailure(.scheme, description: reason))
             finish()
             context.close(promise: nil)
         } else {
@@ -147,7 +147,8 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
             }
         } catch {
             let isForeign = error == .notAPeer || error == .tlsOnPlain
-            negotiator.failed(ConnectionFailure(isForeign ? .scheme : .other, "\(error)"))
+            negotiator.failed(
+                ConnectionFailure(isForeign ? .scheme : .other, description: "\(error)"))
             finish()
             close(context, negotiator.reply(to: error))
         }
@@ -188,7 +189,8 @@ final class PeerHandshake: ChannelInboundHandler, RemovableChannelHandler, @unch
     func end() {
         guard !isFinished else { return }
         if join == nil {
-            negotiator.failed(closeReason.failure ?? ConnectionFailure(.scheme, closedText))
+            negotiator.failed(
+                closeReason.failure ?? ConnectionFailure(.scheme, description: closedText))
         }
         finish()
     }

@@ -302,6 +302,6 @@ final class PeerCloseReason {
     private(set) var failure: ConnectionFailure?
 
     func note(_ reason: String, _ fault: ConnectionFault = .other) {
-        if failure == nil { failure = ConnectionFailure(fault, reason) }
+        if failure == nil { failure = ConnectionFailure(fault, description: reason) }
     }
 }

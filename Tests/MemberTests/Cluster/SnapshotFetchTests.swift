@@ -54,7 +54,7 @@ import Testing
         let member = try ReplicaRig(disk: disk)
         member.status.corruption.readErrors = errors
         let fetch = SnapshotFetch(
-            .everything, of: member.store.pages, member.store.log, disk: disk,
+            corruption: .everything, of: member.store.pages, log: member.store.log, disk: disk,
             directory: ReplicaRig.directory, status: member.status.corruption
         ) { _ in }
         do {

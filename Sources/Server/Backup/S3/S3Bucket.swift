@@ -36,7 +36,7 @@ struct S3Bucket: Sendable {
     /// S3's limit on the parts of one upload.
     private static let partsMax = 10_000
 
-    init(_ location: BucketLocation, _ access: BucketAccess) {
+    init(location: BucketLocation, access: BucketAccess) {
         self.location = location
         warnings = access.warnings(for: location.bucket)
         region = access.region
@@ -240,7 +240,8 @@ struct S3Bucket: Sendable {
         let response: HTTPClient.Response
         do throws(ClientError) {
             let signed = HTTPClient.Request(
-                method, query.isEmpty ? path : "\(path)?\(S3Signature.encoded(query))",
+                method: method,
+                path: query.isEmpty ? path : "\(path)?\(S3Signature.encoded(query))",
                 headers: headers.filter { $0.0 != "host" }, body: body, timeoutsMax: timeoutsMax,
                 bytesMax: DirectoryArchive.fileBytesMax)
             response = try connections.send(signed) { !stopping.isTriggered }

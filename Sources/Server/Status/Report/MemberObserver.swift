@@ -82,9 +82,9 @@ final class MemberObserver: Sendable {
     private let followed: Mutex<(configuration: Configuration, report: ConfigReport?)>
 
     init(
-        _ check: RestartCheck, _ leaderChangeFile: LeaderChangeFile, _ events: EventJournal,
-        _ status: SharedStatus,
-        _ metrics: Metrics, _ activity: Activity, _ sink: LogSink, _ memory: NodeMemory? = nil
+        check: RestartCheck, leaderChangeFile: LeaderChangeFile, events: EventJournal,
+        status: SharedStatus,
+        metrics: Metrics, activity: Activity, sink: LogSink, memory: NodeMemory? = nil
     ) {
         self.memory = memory
         self.leaderChangeFile = leaderChangeFile
@@ -93,7 +93,7 @@ final class MemberObserver: Sendable {
         restartChecker = RestartChecker(check)
         shownSettings = check.source?.shown ?? []
         metrics.restart.bind(restartChecker)
-        space = SpaceObserver(check.running, status.published)
+        space = SpaceObserver(configuration: check.running, status: status.published)
         dataDirectory = Configuration.absolutePath(check.running.dataDirectory)
         configuration = check.running
         identity = check.store.identity

@@ -114,7 +114,9 @@ extension PeerNetwork {
         reports.histories = reports.histories.filter { id, _ in links.contains { $0.member == id } }
         view.links = links.filter { !$0.isLeaving }.map { link in
             var report = LinkReport(member: link.member.rawValue, isConnected: link.log.isConnected)
-            report.failure = link.log.failure.map { ConnectionFailure($0.fault, $0.description) }
+            report.failure = link.log.failure.map {
+                ConnectionFailure($0.fault, description: $0.description)
+            }
             report.lacksForwarding = !link.forward.isConnected
             report.sendsReports = link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports
             report.roundTripMicroseconds = Int64(clamping: link.probe.recentRoundTrip / 1000)

@@ -19,7 +19,7 @@ final class SpaceObserver: Sendable {
     private let history: Mutex<SpaceHistory>
     private let latest = Mutex<SpaceReport?>(nil)
 
-    init(_ configuration: Configuration, _ status: PublishedStatus) {
+    init(configuration: Configuration, status: PublishedStatus) {
         self.status = status
         directories = [configuration.dataDirectory, configuration.walDirectory]
             .filter { !$0.isEmpty }.map { Configuration.absolutePath($0) }

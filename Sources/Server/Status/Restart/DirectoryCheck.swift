@@ -35,22 +35,26 @@ final class DirectoryCheck: Sendable {
 
     func problems(_ next: Configuration) -> [RestartProblem] {
         if let error = Self.accessError(logFolder, R_OK | W_OK | X_OK) {
-            return [RestartProblem(.wal, error)]
+            return [RestartProblem(.wal, text: error)]
         }
         if let path = log?.displacedSegment {
-            return [RestartProblem(.wal, Self.lostText(path), isFileLost: true)]
+            return [RestartProblem(.wal, text: Self.lostText(path), isFileLost: true)]
         }
         let folders = [folder, logFolder]
         if let error = Self.permissionError(in: folders) {
-            return [RestartProblem(.storage, error)]
+            return [RestartProblem(.storage, text: error)]
         }
-        if let error = lostFileError { return [RestartProblem(.storage, error, isFileLost: true)] }
-        if let error = Self.spaceError(in: folders) { return [RestartProblem(.storage, error)] }
+        if let error = lostFileError {
+            return [RestartProblem(.storage, text: error, isFileLost: true)]
+        }
+        if let error = Self.spaceError(in: folders) {
+            return [RestartProblem(.storage, text: error)]
+        }
         do throws(CommandError) {
             try checkStart(next)
             return []
         } catch {
-            return [RestartProblem(.configuration, "\(error)")]
+            return [RestartProblem(.configuration, text: "\(error)")]
         }
     }
 

@@ -76,7 +76,8 @@ struct RestartCheck: Sendable {
         ]
         guard !generated.contains(where: { $0.0 && FileIdentity(path: $0.1) == nil }) else {
             return [
-                RestartProblem(.unverified, "the next start generates a self-signed certificate")
+                RestartProblem(
+                    .unverified, text: "the next start generates a self-signed certificate")
             ]
         }
         var withoutTokens = next
@@ -106,7 +107,7 @@ struct RestartCheck: Sendable {
                 texts.append(text)
             }
         }
-        return texts.map { RestartProblem(.certificate, $0) }
+        return texts.map { RestartProblem(.certificate, text: $0) }
     }
 
     private func credentialProblems(_ next: Configuration, _ environment: [String: String]?)
@@ -118,7 +119,8 @@ struct RestartCheck: Sendable {
         {
             return [
                 RestartProblem(
-                    .configuration, "--auth-token: its keys cannot be loaded; see \"martlet check\""
+                    .configuration,
+                    text: "--auth-token: its keys cannot be loaded; see \"martlet check\""
                 )
             ]
         }
@@ -126,9 +128,9 @@ struct RestartCheck: Sendable {
             try StartCheck(next).loadSecrets(environment: environment)
             return []
         } catch .file(let path, let problem) where path == next.joinTokenFile {
-            return [RestartProblem(.configuration, "--martlet-join-token-file: \(problem)")]
+            return [RestartProblem(.configuration, text: "--martlet-join-token-file: \(problem)")]
         } catch {
-            return [RestartProblem(.configuration, redacted("\(error)", next))]
+            return [RestartProblem(.configuration, text: redacted("\(error)", next))]
         }
     }
 

@@ -69,7 +69,7 @@ final class RestartChecker: Sendable {
                 report.problems.append(
                     RestartProblem(
                         .configuration,
-                        "a configured file or a name lookup blocks the restart check"))
+                        text: "a configured file or a name lookup blocks the restart check"))
             }
             return report
         }

@@ -36,7 +36,7 @@ struct SettingsChange {
             listenerProblem(
                 "--listen-client-urls", \.listenClientURLs, reachedAt: next.advertiseClientURLs),
         ]
-        return texts.map { RestartProblem(.configuration, $0) }
+        return texts.map { RestartProblem(.configuration, text: $0) }
             + (listeners + [clientURLProblem, peerTLSProblem, clientTLSProblem]).compactMap { $0 }
     }
 
@@ -53,7 +53,7 @@ struct SettingsChange {
         // A URL that the running listeners do not serve either leads through a proxy or NAT.
         return RestartProblem(
             isServed(lost, by: running) ? .configuration : .unverified,
-            "\(flag) has changed, and does not include \(lost)")
+            text: "\(flag) has changed, and does not include \(lost)")
     }
 
     private var clientURLProblem: RestartProblem? {
@@ -64,7 +64,7 @@ struct SettingsChange {
         return unserved.map {
             RestartProblem(
                 .unverified,
-                "--advertise-client-urls has changed, and nothing would listen on \($0)")
+                text: "--advertise-client-urls has changed, and nothing would listen on \($0)")
         }
     }
 
@@ -91,7 +91,8 @@ struct SettingsChange {
             running.peerTLS.requiresCertificate
         else {
             return RestartProblem(
-                .unverified, "the peer TLS settings have changed, and may reject the other members")
+                .unverified,
+                text: "the peer TLS settings have changed, and may reject the other members")
         }
         return serverCertificateProblem(next.peerTLS.certFile, for: listedURLs)
     }
@@ -111,7 +112,7 @@ struct SettingsChange {
             next.clientCRLFile == running.clientCRLFile, next.hasSameProtocols(as: running)
         else {
             return RestartProblem(
-                .unverified, "the client TLS settings have changed, and may lock out clients")
+                .unverified, text: "the client TLS settings have changed, and may lock out clients")
         }
         let isNew = next.certFile != running.certFile
         return serverCertificateProblem(next.certFile, for: isNew ? next.advertiseClientURLs : [])
@@ -125,7 +126,7 @@ struct SettingsChange {
             .hostMismatchText
         let text =
             certificate.isForServers ? mismatch : "\(file) lacks the extended key usage serverAuth"
-        return text.map { RestartProblem(.certificate, $0) }
+        return text.map { RestartProblem(.certificate, text: $0) }
     }
 }
 

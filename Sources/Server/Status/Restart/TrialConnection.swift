@@ -36,7 +36,7 @@ struct TrialConnection: Sendable {
 
     /// Blocks until one of the peer's URLs has worked, or returns why none did.
     func failure(with tls: PeerTLS?, _ resolver: PeerResolver) -> ConnectionFailure? {
-        var failure = ConnectionFailure(.other, "it has no valid peer URL")
+        var failure = ConnectionFailure(.other, description: "it has no valid peer URL")
         for url in peer.peerURLs.compactMap(EndpointURL.init(valid:)) {
             for _ in 0..<3 {
                 guard
@@ -44,8 +44,10 @@ struct TrialConnection: Sendable {
                     ), !(error is BootstrapExchange.Closed)
                 else { return nil }
                 failure =
-                    (error as? PeerError).map { ConnectionFailure($0.fault, $0.description) }
-                    ?? ConnectionFailure(.other, "\(url): \(error)")
+                    (error as? PeerError).map {
+                        ConnectionFailure($0.fault, description: $0.description)
+                    }
+                    ?? ConnectionFailure(.other, description: "\(url): \(error)")
                 // In a large cluster, the checks of all members together can exceed the peer's connection limit.
                 guard case .refusedByPeer(_, .busy, _) = error as? PeerError else { break }
                 usleep(.random(in: 20_000...200_000))
