@@ -287,15 +287,7 @@ enum ConfigCommands {
             ])
         }
         var lines = TextTable.lines(rows).map { String($0.trimmed) }
-        let encrypting = survey.reporting.filter { $0.report.config?.key.isEmpty == false }.map(
-            \.name)
-        let encryption =
-            !key.isEmpty
-            ? "Backups are encrypted for \(key)."
-            : encrypting.isEmpty
-                ? "Backups are not encrypted."
-                : "Only the backups of \(encrypting.joined(separator: ", ")) are encrypted so far."
-        lines += ["", RowText.line(encryption)]
+        lines += ["", RowText.line(encryption(for: key, survey))]
         if hasCredentials { lines.append("The members use stored credentials for the bucket.") }
         for member in survey.members where member.report?.config == nil {
             lines.append(
@@ -304,6 +296,15 @@ enum ConfigCommands {
                 ))
         }
         Console.printLine(lines.joined(separator: "\n"))
+    }
+
+    /// - Parameter key: the cluster's recovery key; empty if it has none.
+    private static func encryption(for key: String, _ survey: Survey) -> String {
+        guard key.isEmpty else { return "Backups are encrypted for \(key)." }
+        let names = survey.reporting.filter { $0.report.config?.key.isEmpty == false }.map(\.name)
+        return names.isEmpty
+            ? "Backups are not encrypted."
+            : "Only the backups of \(names.joined(separator: ", ")) are encrypted so far."
     }
 
     /// - Parameter bucket: the responding member's, which stands for the digest if all members have the same.

@@ -142,6 +142,36 @@ enum AdoptCommand {
                             + late.joined(separator: ", ")
                     ))
         }
+        var record = try firstRecord(of: holders, in: folder, issuer: ca, survey, endpoints)
+        let client = CAClient(endpoints)
+        record = try client.call(.seed) {
+            $0.record = record
+            $0.privateKey = ca.key.pem
+        }.record
+        while let host = record.hosts.first(where: { $0.holds.isEmpty }) {
+            guard MonotonicClock.nanoseconds < deadline else {
+                throw .refused(
+                    RowText.line(
+                        "\(host.name) has not fetched the CA's key: see \"martlet status\", and run this again"
+                    ))
+            }
+            usleep(300_000)
+            record = try client.call(.read).record
+        }
+        Console.printLine(
+            """
+            The cluster manages its CA now, and all members have the key. Delete \(folder.path.shellWord)/ca and the \
+            members' folders.
+            Clients keep their folders. With each, also with admin, run "martlet ca renew" every day.
+            """)
+    }
+
+    /// Lists the folder's clients and hosts, and refuses members that do not match it.
+    private static func firstRecord(
+        of holders: [ClusterFolder.Holder], in folder: ClusterFolder, issuer ca: ClusterCA,
+        _ survey: Survey,
+        _ endpoints: EndpointFlags
+    ) throws(CommandError) -> CARecord {
         var record = CARecord.empty
         for holder in holders {
             let certificate = try refusingOnError {
@@ -172,27 +202,7 @@ enum AdoptCommand {
             throw .refused(
                 RowText.line("\(folder.path) has no folder for the member \(stray.name)"))
         }
-        let client = CAClient(endpoints)
-        record = try client.call(.seed) {
-            $0.record = record
-            $0.privateKey = ca.key.pem
-        }.record
-        while let host = record.hosts.first(where: { $0.holds.isEmpty }) {
-            guard MonotonicClock.nanoseconds < deadline else {
-                throw .refused(
-                    RowText.line(
-                        "\(host.name) has not fetched the CA's key: see \"martlet status\", and run this again"
-                    ))
-            }
-            usleep(300_000)
-            record = try client.call(.read).record
-        }
-        Console.printLine(
-            """
-            The cluster manages its CA now, and all members have the key. Delete \(folder.path.shellWord)/ca and the \
-            members' folders.
-            Clients keep their folders. With each, also with admin, run "martlet ca renew" every day.
-            """)
+        return record
     }
 
     /// Refuses a member that does not have the key in its folder, since it could never fetch the CA's key.

@@ -1,12 +1,24 @@
-// ServerNode+Metrics.swift: binds a member's metrics to values that its components already maintain.
+// ServerNode+Metrics.swift: creates a member's metrics, and binds them to values that its components already maintain.
 // Belongs here: which number each gauge reads. Never here: names and help texts (MetricGroups.swift).
 
+internal import Calls
 internal import Etcd
 internal import Member
 internal import Raft
 internal import Settings
 
 extension ServerNode {
+    static func metrics(_ configuration: Configuration, _ identity: Identity) -> Metrics {
+        let methods = Method.allCases.map { MetricMethod(path: $0.path, kind: $0.kind.metricKind) }
+        return Metrics(
+            identity: MetricIdentity(
+                memberID: identity.member, serverVersion: Product.etcdVersion,
+                clusterVersion: "3.6"), methods: methods,
+            level: configuration.metricsLevel,
+            makesBackups: !configuration.backup.directory.isEmpty,
+            servesV2: configuration.enableV2)
+    }
+
     func bindMetrics(sink: LogSink, audit: AuditLog?, mailboxes: [LoopMailbox]) {
         let status = status
         let ownID = identity.member
@@ -42,5 +54,15 @@ extension ServerNode {
         }
         metrics.server.readIndexesFailed.bind { UInt64(counts.failedReadIndexes.now) }
         metrics.server.slowReadIndexes.bind { UInt64(counts.slowReadIndexes.now) }
+    }
+}
+
+extension RPCKind {
+    fileprivate var metricKind: MetricMethod.Kind {
+        switch self {
+        case .unary: .unary
+        case .serverStream: .serverStream
+        case .bidi: .bidiStream
+        }
     }
 }

@@ -436,17 +436,6 @@ final class ServerNode {
         }
     }
 
-    private static func metrics(_ configuration: Configuration, _ identity: Identity) -> Metrics {
-        let methods = Method.allCases.map { MetricMethod(path: $0.path, kind: $0.kind.metricKind) }
-        return Metrics(
-            identity: MetricIdentity(
-                memberID: identity.member, serverVersion: Product.etcdVersion,
-                clusterVersion: "3.6"), methods: methods,
-            level: configuration.metricsLevel,
-            makesBackups: !configuration.backup.directory.isEmpty,
-            servesV2: configuration.enableV2)
-    }
-
     private var services: ServiceDependencies {
         var limits = RouterLimits()
         limits.constrain(to: memory.budget, loops: loops.mailboxes.count)
@@ -483,16 +472,6 @@ final class ServerNode {
             v2Hint: RateLimitedWarning(logger, seconds: 3600),
             v2: metrics.v2, relay: standby?.relay, signer: caKeeper, config: configKeeper,
             discovery: configuration.enableDiscoveryService ? V2Statistics() : nil)
-    }
-}
-
-extension RPCKind {
-    fileprivate var metricKind: MetricMethod.Kind {
-        switch self {
-        case .unary: .unary
-        case .serverStream: .serverStream
-        case .bidi: .bidiStream
-        }
     }
 }
 
