@@ -57,8 +57,8 @@ enum Rules {
         return complaints
     }
 
-    /// No function is longer than 70 lines; the formatter puts its closing brace below its first
-    /// letter.
+    /// No function is longer than 70 lines, except an initializer without a branch or a loop. The formatter puts a
+    /// function's closing brace below its first letter.
     static func functionLength(_ file: SourceFile) -> [String] {
         guard file.path.hasSuffix(".swift") else { return [] }
         var complaints: [String] = []
@@ -73,11 +73,18 @@ enum Rules {
             guard let end = file.code[(body + 1)...].firstIndex(where: { $0.hasPrefix(closing) })
             else { continue }
             let count = end - index + 1
-            if count > functionLinesMax {
+            let isPlainInitializer =
+                words.prefix(6).contains("init") && !file.code[body...end].contains(where: branches)
+            if count > functionLinesMax, !isPlainInitializer {
                 complaints.append("\(file.place(index)): a function of \(count) lines")
             }
         }
         return complaints
+    }
+
+    private static func branches(_ line: Substring) -> Bool {
+        let first = line.drop { $0 == " " }.prefix { $0 != " " }
+        return ["if", "guard", "switch", "for", "while", "repeat", "do"].contains(first)
     }
 
     /// The line on which a declaration's brace opens; nil for a requirement, which has none.

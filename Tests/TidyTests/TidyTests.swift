@@ -10,6 +10,7 @@ import Testing
         ("forbidden words", Rules.forbiddenWords), ("determinism", Rules.determinism),
         ("imports", Rules.imports), ("machine paths", Rules.machinePaths),
         ("unchecked owner", Rules.uncheckedOwner), ("private words", Wording.privateWords),
+        ("one assignment", Legibility.oneAssignment), ("labels", Legibility.labels),
     ]
 
     /// Files that may switch off the compiler's check of sharing; each names the owner that guards
@@ -228,6 +229,44 @@ import Testing
         let requirement = "protocol P {\n    func f(\n        a: Int\n    ) -> Int\n"
         let long = requirement + String(repeating: "    func g()\n", count: 80) + "}\n"
         #expect(complaints(Rules.functionLength, "A.swift", long) == 0)
+    }
+
+    @Test("rule: only an initializer without a branch may be longer")
+    func initializerLength() {
+        let start = "struct S {\n    init() {\n" + String(repeating: "        a = 1\n", count: 80)
+        #expect(complaints(Rules.functionLength, "A.swift", start + "    }\n}\n") == 0)
+        let branch = "        if b { a = 2 }\n    }\n}\n"
+        #expect(complaints(Rules.functionLength, "A.swift", start + branch) == 1)
+    }
+
+    @Test("rule: a tuple of assignments is found, but not a value that is a tuple")
+    func assignments() {
+        for code in [
+            "(self.a, self.b) = (a, b)", "let (a, b) = try (f(), g())", "var (a, b) = (\n1, 2\n)",
+            "var (a, b): (Int, Int) = (1, 2)", "case .one: (a, b) = (1, 2)",
+            "x = .with { ($0.a, $0.b) = (1, 2) }",
+        ] {
+            #expect(complaints(Legibility.oneAssignment, "A.swift", code) == 1, "\(code)")
+        }
+        for code in [
+            "let (a, b) = f()", "var a: (b: Int, c: Int) = (1, 2)", "a = (1, 2)",
+            "let (a, b) = (c + d).split(by: 2, 3)", "if case (1, let b) = (a, c) {}",
+        ] {
+            #expect(complaints(Legibility.oneAssignment, "A.swift", code) == 0, "\(code)")
+        }
+    }
+
+    @Test("rule: an initializer's second parameter without a label is found")
+    func labels() {
+        for code in ["  init(_ a: A, _ b: B) {}", "  init?(\n_ a: A, b: B,\n_ c: C\n) {}"] {
+            #expect(complaints(Legibility.labels, "Sources/A.swift", code) == 1, "\(code)")
+        }
+        for code in [
+            "  init(_ a: A, b: (_ c: C, _ d: D) -> Void) {}", "  public init(_ a: A, _ b: B) {}",
+            "  init(_ a: A) {}\n  func f(_ a: A, _ b: B) {}",
+        ] {
+            #expect(complaints(Legibility.labels, "Sources/A.swift", code) == 0, "\(code)")
+        }
     }
 
     @Test("rule: forbidden words are found in code, not in comments or strings")
