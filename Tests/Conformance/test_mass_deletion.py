@@ -30,6 +30,7 @@ def fill(client: Client, count: int, lease: int = 0) -> None:
 
 
 @pytest.mark.cluster
+@pytest.mark.timed  # the deletion has to fit into the request timeout
 @pytest.mark.parametrize("by_lease", [False, True])
 def test_all_keys_go_in_one_revision(by_lease):
     with Cluster(3, flags=(MANY_OPERATIONS, *STEADY)) as cluster:
