@@ -172,7 +172,7 @@ final class HealthMonitor: ReplicaPart {
     private var diversionWait: UInt64? {
         let timeout = settings.requestTimeoutMilliseconds
         let isCatchingUp =
-            !health.turnsClientsAway
+            !health.turnsClientsAway && diskWait < HealthLimits.slowDisk
             && time.since(min(logProgress.time, leaderContact)) < timeout
         let isOverdue = staleness >= (isCatchingUp ? HealthLimits.catchUpTimeouts : 1) * timeout
         if isOverdue || status.threads.isReadBlocked || isOutOfSpace { return 0 }

@@ -96,26 +96,35 @@ import Testing
         }
     }
 
+    enum Lag: CaseIterable { case thinLink, noEntries, slowDisk }
+
     @Test(
-        "a lagging member closes after one timeout without entries, and after three with them",
-        arguments: [(false, 7), (true, 21)] as [(Bool, UInt64)])
-    func thinLink(receivesEntries: Bool, lagSeconds: UInt64) throws {
+        "only a member that is catching up may lag for three timeouts; all reopen below one",
+        arguments: Lag.allCases)
+    func lagging(_ lag: Lag) throws {
         let world = try ClusterWorld(3)
         let leader = try #require(world.awaitLeader())
         world.run(milliseconds: 3000)
         let sick = (leader + 1) % 3
         let start = world.now
-        var commitTimes: [(index: LogIndex, time: UInt64)] = []
-        while closings(in: world) == 0, world.now < start + 60_000 {
-            world.appendMilliseconds[sick] = receivesEntries ? 3 * (world.now - start) : 60_000
+        func write(delay: UInt64) {
+            world.appendMilliseconds[sick] = delay
             _ = world.ask(leader, .put("a", "\(world.now)"))
-            commitTimes.append((world[leader].status.published.applied, world.now))
             world.run(milliseconds: 250)
         }
-        #expect(world[sick].status.health.turnsClientsAway)
-        let missing = commitTimes.first { $0.index > world[sick].status.published.applied }
-        let lag = world.now - (try #require(missing)).time
-        #expect((1000 * lagSeconds...1000 * lagSeconds + 2000).contains(lag))
+        if lag == .slowDisk { world.writeMilliseconds[sick] = 3000 }
+        var delay: UInt64 = 0
+        while closings(in: world) == 0, world.now < start + 60_000 {
+            delay = (world.now - start) * (lag == .noEntries ? 4 : 3) / 4
+            write(delay: delay)
+        }
+        let limit: UInt64 = lag == .thinLink ? 21_000 : 7000
+        #expect((limit - 500...limit + 2000).contains(delay))
+        while world[sick].status.health.turnsClientsAway, delay >= 250 {
+            delay -= 250
+            write(delay: delay)
+        }
+        #expect((5000...7500).contains(delay) && closings(in: world) == 1)
     }
 
     @Test("the back-off of a leader that fails every 30 s grows, and a long pause resets it")

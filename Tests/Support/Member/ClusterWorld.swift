@@ -24,7 +24,7 @@ final class ClusterWorld {
     var cuts: Set<Link> = []
     /// How long appends take to reach these members, in milliseconds; they stay in order.
     var appendMilliseconds: [Int: UInt64] = [:]
-    private var delayed: [(to: Int, due: UInt64, message: Message, stamp: SenderStamp?)] = []
+    private var delayed: [(to: Int, sent: UInt64, message: Message, stamp: SenderStamp?)] = []
     private let adjust: (inout ReplicaSettings) -> Void
     private var starts = 0
     private let clusterID: UInt64
@@ -178,7 +178,7 @@ final class ClusterWorld {
 
     private func exchange() -> Bool {
         var moved = false
-        while let next = delayed.first, next.due <= now {
+        while let next = delayed.first, now - next.sent >= appendMilliseconds[next.to] ?? 0 {
             delayed.removeFirst()
             rigs[next.to]?.replica.received(next.message, stamp: next.stamp)
         }
@@ -235,8 +235,8 @@ final class ClusterWorld {
                 guard let message = fields.message else {
                     preconditionFailure("a message can't be read back")
                 }
-                if let delay = appendMilliseconds[to], case .append = message.body {
-                    delayed.append((to, now + delay, message, fields.stamp))
+                if appendMilliseconds[to] != nil, case .append = message.body {
+                    delayed.append((to, now, message, fields.stamp))
                 } else {
                     rig.replica.received(message, stamp: fields.stamp)
                 }
