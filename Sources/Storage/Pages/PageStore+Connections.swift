@@ -94,6 +94,17 @@ public final class StoreReader {
         file.pointee.isPinned ? file.pointee.pinned : nil
     }
 
+    /// Runs `body`, and returns the pages that SQLite has asked the store for meanwhile, ascending.
+    func pagesRead(by body: () throws(StorageError) -> Void) throws(StorageError) -> [UInt32] {
+        var pages: [UInt32] = []
+        try withUnsafeMutablePointer(to: &pages) { (pages) throws(StorageError) in
+            file.pointee.pagesRead = pages
+            defer { file.pointee.pagesRead = nil }
+            try body()
+        }
+        return Set(pages).sorted()
+    }
+
     /// Declares that the reader holds no pointers into page buffers, so that the store can reuse unlinked buffers.
     ///
     /// The open transaction keeps its pinned state, and the page versions that this state needs stay in memory. No

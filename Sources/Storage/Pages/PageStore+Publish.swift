@@ -8,12 +8,16 @@ extension PageStore {
     ///   - index: at most the tip's index, unless the entries after the tip change no pages.
     ///   - term: the term of the entry at `index`.
     public func publish(through index: UInt64, term: UInt64) {
+        let watched = watch.pages
+        var isChanged = false
         while let pages = batches.publishNext(through: index) {
+            isChanged = isChanged || watched.isEmpty || watched.contains(where: pages.contains)
             withLock { for page in pages { $0.dirty.add(page, table[page]) } }
         }
         batches.advance(index, term: term)
         // During crash recovery, readers do not get the new state yet, but old page versions must still be freed.
         if recovery == nil { admitReaders() }
+        watch.didPublish(changing: isChanged, of: watched)
         collect()
         if batches.needsMerging { mergePublished() }
     }

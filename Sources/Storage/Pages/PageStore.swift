@@ -26,6 +26,8 @@ public final class PageStore: @unchecked Sendable {
     let readers = ReaderSlots()
     /// The committed state as readers see it; unavailable until recovery is complete.
     let published = PublishedState()
+    /// The pages of the store's `WatchedQuery`.
+    let watch = PageWatch()
     /// The tip, the committed state, and the batches not yet garbage collected; writer thread only.
     var batches: PageBatches
     /// The pages that SQLite wrote since the last `seal`; writer thread only.

@@ -112,6 +112,7 @@ extension StoreFile {
             }
             return failed.map { report($0) } ?? SQLITE_OK
         }
+        pagesRead?.pointee.append(page)
         let index = pinned.index
         let reader = slot
         let failed = store._withUnsafeGuaranteedRef { store -> StorageError? in
@@ -170,6 +171,7 @@ extension StoreFile {
         guard isPinned, count == PageLimits.pageBytes, page > 1, page <= pinned.pageCount else {
             return SQLITE_OK
         }
+        pagesRead?.pointee.append(page)
         let index = pinned.index
         let reader = slot
         let failed = store._withUnsafeGuaranteedRef { store -> StorageError? in

@@ -23,6 +23,8 @@ struct StoreFile {
     ///
     /// The store increments its generation when this connection's cache goes stale. Reads and writes then fail.
     var generation: UInt64
+    /// Collects the pages that SQLite asks for, during `StoreReader.pagesRead`.
+    var pagesRead: UnsafeMutablePointer<[UInt32]>?
 
     static func open(
         _ file: UnsafeMutablePointer<sqlite3_file>, store: PageStore, isWriter: Bool
