@@ -88,25 +88,17 @@ enum FormatCommand {
     private static func requestFormat(
         _ version: UInt64, _ cluster: ClusterClient
     ) throws(CommandError) -> FormatResponse? {
-        let request = FormatRequest.with { $0.version = version }.encoded()
-        return try EndpointFlags.withClientErrors { () throws(ClientError) -> FormatResponse? in
-            do throws(ClientError) {
-                let response: FormatResponse? = try cluster.attemptIfImplemented(.format, request)
-                if let response { return response }
-            } catch .refused(EtcdError.leaseNotFound.status) {
-                return nil
-            } catch .refused(EtcdError.permissionDenied.status) {
-                throw .protocolError(
-                    reason: "etcdserver: permission denied: the role root is needed")
-            }
-            // An older member may have been cut off from a format 2 cluster. Rule that out with a linearizable read.
-            let probe = RangeRequest.with {
-                $0.key = Bytes([0])
-                $0.countOnly = true
-            }
-            let _: ReceivedHeaderResponse = try cluster.attempt(.range, probe.encoded())
-            return nil
+        let request = FormatRequest.with { $0.version = version }
+        if let response: FormatResponse = try cluster.callIfImplemented(.format, request) {
+            return response
         }
+        // An older member may have been cut off from a format 2 cluster. Rule that out with a linearizable read.
+        let probe = RangeRequest.with {
+            $0.key = Bytes([0])
+            $0.countOnly = true
+        }
+        let _: ReceivedHeaderResponse = try cluster.call(.range, probe)
+        return nil
     }
 
     private static func obstacles(_ response: FormatResponse) -> [String] {

@@ -203,18 +203,7 @@ struct ClusterArchiveCommands {
 
     private func sendRequest(_ action: ArchiveRequest.Action) throws(CommandError) -> ArchiveRecord
     {
-        try EndpointFlags.withClientErrors { () throws(ClientError) in
-            do throws(ClientError) {
-                return try client.attempt(.archive, ArchiveRequest(action).encoded())
-            } catch .refused(let status)
-                where status.code == .unimplemented || status == EtcdError.leaseNotFound.status
-            {
-                throw .protocolError(reason: Self.unsupportedMessage)
-            } catch .refused(EtcdError.permissionDenied.status) {
-                throw .protocolError(
-                    reason: "etcdserver: permission denied: the role root is needed")
-            }
-        }
+        try client.call(.archive, ArchiveRequest(action), unsupported: Self.unsupportedMessage)
     }
 
     private static let unsupportedMessage =

@@ -182,7 +182,7 @@ final class ClusterClient {
         }
     }
 
-    /// Like `attempt`, but skips endpoints that do not implement the method; nil if none does.
+    /// Like `attempt`, but skips endpoints that do not implement the method; nil if none does, or the leader does not.
     func attemptIfImplemented<Response: WireDecodable>(
         _ method: Method, _ request: [UInt8]
     ) throws(ClientError) -> Response? {
@@ -191,6 +191,8 @@ final class ClusterClient {
                 return try attempt(method, request) as Response
             } catch .refused(let status) where status.code == .unimplemented {
                 skipMember()
+            } catch .refused(let status) where status.isFromOlderLeader {
+                break
             }
         }
         return nil

@@ -5,7 +5,6 @@ internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
-internal import Machine
 internal import Member
 internal import Offline
 internal import Transport
@@ -16,8 +15,8 @@ struct ConfigClient {
     private let client: ClusterClient
 
     /// Longer than a member tries to write to a bucket.
-    private static let responseNanoseconds: UInt64 = 25_000_000_000
-    private static let pollMicroseconds: UInt32 = 150_000
+    private static let responseSeconds: UInt64 = 25
+    private static let retryMicroseconds: UInt32 = 150_000
     private static let attemptsMax = 5
 
     init(_ endpoints: EndpointFlags) { client = ClusterClient(endpoints.addingGuessedURLs) }
@@ -68,7 +67,7 @@ struct ConfigClient {
             } catch .refused(ConfigRecord.overtaken)
                 where attempts < Self.attemptsMax && secrets.keys.isEmpty
             {
-                usleep(Self.pollMicroseconds)
+                usleep(Self.retryMicroseconds)
             }
         }
     }
@@ -76,10 +75,9 @@ struct ConfigClient {
     private func awaitAcceptance(of id: UInt64, then next: () throws(CommandError) -> Void)
         throws(CommandError)
     {
-        let deadline = MonotonicClock.nanoseconds + Self.responseNanoseconds
+        var poll = Poll(seconds: Self.responseSeconds)
         do throws(CommandError) {
             while true {
-                usleep(Self.pollMicroseconds)
                 let response = try read()
                 let record = response.record
                 let members = response.members
@@ -92,8 +90,7 @@ struct ConfigClient {
                         record.proposal.responses.first { $0.member == member.id }?.refusal
                     )
                 }
-                guard reasons.allSatisfy({ $0.1 != nil }) || MonotonicClock.nanoseconds >= deadline
-                else { continue }
+                guard reasons.allSatisfy({ $0.1 != nil }) || !poll.pause() else { continue }
                 let absent =
                     "it does not respond, or runs an older release; start, upgrade or remove it"
                 let lines = reasons.map { "\n  " + RowText.line("\($0): \($1 ?? absent)") }
@@ -109,13 +106,11 @@ struct ConfigClient {
     }
 
     private func awaitMembers(following generation: UInt64) throws(CommandError) {
-        let deadline = MonotonicClock.nanoseconds + Self.responseNanoseconds
+        var poll = Poll(seconds: Self.responseSeconds)
         var late: [Survey.Member]
         repeat {
-            usleep(Self.pollMicroseconds)
             late = try survey().members.filter { $0.report?.config?.generation ?? 0 < generation }
-        } while late.contains(where: { $0.report?.config != nil })
-            && MonotonicClock.nanoseconds < deadline
+        } while late.contains(where: { $0.report?.config != nil }) && poll.pause()
         for member in late {
             Console.warn(
                 RowText.line("martlet: \(member.name) follows the change once it has caught up"))
@@ -124,14 +119,13 @@ struct ConfigClient {
 
     /// Waits until the leader encrypts with a key, and has stored the former keys under it; returns whether it has.
     func awaitRecoveryRecord(for recipient: String) throws(CommandError) -> Bool {
-        let deadline = MonotonicClock.nanoseconds + Self.responseNanoseconds
+        var poll = Poll(seconds: Self.responseSeconds)
         repeat {
             let config = try survey().leader?.report?.config
             if config?.key == recipient, config?.isRecordPending == false, config?.failure == "" {
                 return true
             }
-            usleep(Self.pollMicroseconds)
-        } while MonotonicClock.nanoseconds < deadline
+        } while poll.pause()
         return false
     }
 
@@ -145,25 +139,16 @@ struct ConfigClient {
             $0.change = change
             $0.secrets = secrets
         }
-        var response: ConfigResponse?
-        do throws(ClientError) {
-            response = try client.attemptIfImplemented(.config, request.encoded())
-        } catch .refused(EtcdError.administratorRequired.status) {
-            throw .refused(
-                "this needs the administrator's certificate: run it as root on a member with a managed CA, or "
-                    + "with the admin folder of \"martlet init\"")
-        } catch .refused(EtcdError.permissionDenied.status) {
-            throw .refused("etcdserver: permission denied: the role root is needed")
-        } catch {
-            // An older leader takes the request for the revocation of a lease.
-            guard error == .refused(EtcdError.leaseNotFound.status) else {
-                throw EndpointFlags.commandError(error)
-            }
-        }
-        guard let response else {
-            throw .refused(
+        let response: ConfigResponse = try client.call(
+            .config, request,
+            unsupported:
                 "the leader or this endpoint runs a release without cluster settings, or is not Martlet: "
-                    + "upgrade all members first")
+                + "upgrade all members first"
+        ) { error in
+            guard error == .refused(EtcdError.administratorRequired.status) else { return nil }
+            return
+                "this needs the administrator's certificate: run it as root on a member with a managed CA, or "
+                + "with the admin folder of \"martlet init\""
         }
         guard response.refusal.isEmpty else { throw .refused(RowText.line(response.refusal)) }
         return response

@@ -148,14 +148,14 @@ enum AdoptCommand {
             $0.record = record
             $0.privateKey = ca.key.pem
         }.record
+        var poll = Poll(until: deadline)
         while let host = record.hosts.first(where: { $0.holds.isEmpty }) {
-            guard MonotonicClock.nanoseconds < deadline else {
+            guard poll.pause() else {
                 throw .refused(
                     RowText.line(
                         "\(host.name) has not fetched the CA's key: see \"martlet status\", and run this again"
                     ))
             }
-            usleep(300_000)
             record = try client.call(.read).record
         }
         Console.printLine(

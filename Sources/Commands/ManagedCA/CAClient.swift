@@ -3,8 +3,6 @@
 
 internal import Calls
 internal import Etcd
-internal import Glibc
-internal import Machine
 internal import Offline
 internal import Settings
 internal import Transport
@@ -13,7 +11,7 @@ struct CAClient {
     private let client: ClusterClient
 
     /// How long a member may take to catch up with the record.
-    private static let retryNanoseconds: UInt64 = 5_000_000_000
+    private static let retrySeconds: UInt64 = 5
 
     init(_ endpoints: EndpointFlags) { client = ClusterClient(endpoints.addingGuessedURLs) }
 
@@ -25,38 +23,28 @@ struct CAClient {
     {
         var request = CARequest.with(fill)
         request.action = action
-        let deadline = MonotonicClock.nanoseconds + Self.retryNanoseconds
+        var poll = Poll(seconds: Self.retrySeconds)
         while true {
-            let response = try attempt(request)
+            let response: CAResponse = try client.call(
+                .ca, request,
+                unsupported:
+                    "a member runs a release without a managed CA: upgrade all members first",
+                explain: Self.explain)
             guard !response.refusal.isEmpty else { return response }
-            guard response.isTransient, MonotonicClock.nanoseconds < deadline else {
+            guard response.isTransient, poll.pause() else {
                 throw .refused(RowText.line(response.refusal))
             }
-            usleep(200_000)
         }
     }
 
-    private func attempt(_ request: CARequest) throws(CommandError) -> CAResponse {
-        do throws(ClientError) {
-            if let response: CAResponse = try client.attemptIfImplemented(.ca, request.encoded()) {
-                return response
-            }
-        } catch .refused(EtcdError.administratorRequired.status) {
-            throw .refused(
+    private static func explain(_ error: ClientError) -> String? {
+        if error == .refused(EtcdError.administratorRequired.status) {
+            return
                 "this needs the administrator's certificate: run it as root on a member, without ETCDCTL_ variables"
-            )
-        } catch {
-            guard error.fault != .untrustedCertificate else {
-                throw .refused(
-                    "\(error). If the cluster has a new CA, copy a folder that was renewed in time, or issue a new one"
-                )
-            }
-            // An older leader takes the request for the revocation of a lease.
-            guard error == .refused(EtcdError.leaseNotFound.status) else {
-                throw EndpointFlags.commandError(error)
-            }
         }
-        throw .refused("a member runs a release without a managed CA: upgrade all members first")
+        guard error.fault == .untrustedCertificate else { return nil }
+        return
+            "\(error). If the cluster has a new CA, copy a folder that was renewed in time, or issue a new one"
     }
 }
 

@@ -120,8 +120,9 @@ enum CACommands {
         ) {
             $0.name = before.authorities.first?.pin ?? ""
         }
+        var poll = Poll(until: deadline)
         while [.trusting, .switching].contains(response.record.phase) {
-            guard MonotonicClock.nanoseconds < deadline else {
+            guard poll.pause() else {
                 let names = response.record.awaited(members: response.members.map(\.hostName))
                 throw .refused(
                     RowText.line(
@@ -129,7 +130,6 @@ enum CACommands {
                             + "once they are started, repaired or removed; then run this command again"
                     ))
             }
-            usleep(300_000)
             response = try client.call(.read)
         }
         let record = response.record

@@ -78,7 +78,9 @@ enum UndoQuota {
     {
         try EndpointFlags.withClientErrors { () throws(ClientError) -> [QuotaUsage] in
             do throws(ClientError) {
-                return try QuotaClient(cluster).attempt(request)?.usage ?? []
+                let response: QuotaResponse? = try cluster.attemptIfImplemented(
+                    .quota, request.encoded())
+                return response?.usage ?? []
             } catch .refused {
                 // An undo needs no role root, and a proxy may refuse the unknown call in any way.
                 return []

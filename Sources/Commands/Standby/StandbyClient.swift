@@ -24,18 +24,10 @@ struct StandbyClient {
 
     /// Sends a request, which may be repeated after a failure; so check the phase, not `isAccepted`, for success.
     func send(_ request: StandbyRequest = .empty) throws(CommandError) -> StandbyResponse {
-        try EndpointFlags.withClientErrors { () throws(ClientError) in
-            do throws(ClientError) {
-                return try client.attempt(.standby, request.encoded())
-            } catch .refused(let status)
-                where status.lacksStandbySupport
-            {
-                throw .protocolError(
-                    reason:
-                        "this cluster is etcd, or runs an older release of Martlet: check --endpoints"
-                )
-            }
-        }
+        try client.call(
+            .standby, request,
+            unsupported:
+                "this cluster is etcd, or runs an older release of Martlet: check --endpoints")
     }
 
     /// Has the leader execute a task, and returns the state in which the task is finished.

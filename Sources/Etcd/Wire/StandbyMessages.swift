@@ -250,10 +250,8 @@ extension RPCStatus {
         etcdError.map { errors.contains($0) } ?? false
     }
 
-    /// Whether this refusal of a `StandbyRequest` comes from etcd, or from a member or leader of an older release.
-    package var lacksStandbySupport: Bool {
-        code == .unimplemented || self == EtcdError.leaseNotFound.status
-    }
+    /// Whether the leader does not know one of Martlet's own requests, which travel as the revocation of lease 0.
+    package var isFromOlderLeader: Bool { self == EtcdError.leaseNotFound.status }
 }
 
 package struct StandbyResponse: FieldMessage {

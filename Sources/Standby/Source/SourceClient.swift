@@ -187,7 +187,7 @@ final class SourceClient {
         do throws(StandbyFailure) {
             return (try call(.standby) as StandbyResponse).record
         } catch .refused(let status)
-            where status.lacksStandbySupport
+            where status.code == .unimplemented || status.isFromOlderLeader
         {
             return .empty
         }
