@@ -99,7 +99,7 @@ let package = Package(
             path: "Sources/Storage", swiftSettings: strict),
         // Clocks and threads, kept apart so that deterministic modules cannot use them.
         .target(
-            name: "Machine", dependencies: ["Storage", "Formatting", "CArguments"],
+            name: "Machine", dependencies: ["Storage", "Formatting", "CArguments", "CProcess"],
             path: "Sources/Machine",
             swiftSettings: strict),
         // The types of client calls and peer handshakes, shared by Transport and the request handlers.

@@ -68,3 +68,5 @@ int process_confine(const char *name) {
 }
 
 void process_disable_huge_pages(void) { prctl(PR_SET_THP_DISABLE, 1UL, 0UL, 0UL, 0UL); }
+
+void process_name_thread(const char *name) { prctl(PR_SET_NAME, name, 0, 0, 0); }

@@ -15,8 +15,8 @@ package final class LogWriter: Sendable {
     package init(store: LogStore, report: @escaping @Sendable (LogReport) -> Void) {
         self.store = store
         threads = [
-            SystemThread { Self.write(store, report) },
-            SystemThread { Self.runHousekeeping(store, report) },
+            SystemThread("log writer") { Self.write(store, report) },
+            SystemThread("log housekeeper") { Self.runHousekeeping(store, report) },
         ]
     }
 

@@ -1,6 +1,7 @@
 // SystemThread.swift: an operating system thread.
 // Belongs here: starting, joining and scheduling a thread. Never here: the code that runs on it.
 
+internal import CProcess
 internal import Glibc
 internal import Synchronization
 
@@ -18,9 +19,14 @@ package final class SystemThread: @unchecked Sendable {
         }
     }
 
-    package init(_ run: @escaping @Sendable () -> Void) {
+    /// - Parameter name: what `top -H` shows, in at most 15 bytes.
+    package init(_ name: String, run: @escaping @Sendable () -> Void) {
         var handle = pthread_t()
-        let body = Unmanaged.passRetained(Body(run)).toOpaque()
+        let named = Body {
+            Self.setName(name)
+            run()
+        }
+        let body = Unmanaged.passRetained(named).toOpaque()
         let code = pthread_create(
             &handle, nil,
             { raw in
@@ -41,6 +47,9 @@ package final class SystemThread: @unchecked Sendable {
     deinit {
         if !isJoined.load(ordering: .relaxed) { pthread_detach(handle) }
     }
+
+    /// Names the calling thread.
+    package static func setName(_ name: String) { process_name_thread(name) }
 
     // SCHED_BATCH of sched(7), which the C library's header does not expose to Swift.
     private static let batchPolicy: Int32 = 3

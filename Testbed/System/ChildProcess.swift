@@ -27,7 +27,7 @@ final class ChildProcess {
         let variables = environment.map { "\($0)=\($1)" }
         let result: pid_t = await withCheckedContinuation { continuation in
             // The kernel kills the child when this thread exits, so the thread waits for the child.
-            _ = SystemThread {
+            _ = SystemThread("child process") {
                 let pid = Self.start(arguments, variables, input: input ?? -1, output: file)
                 continuation.resume(returning: pid)
                 guard pid > 0 else { return }

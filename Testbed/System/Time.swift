@@ -49,6 +49,6 @@ func wait(atMost limit: UInt64 = .max, until condition: () async throws -> Bool)
 /// Runs blocking work on a dedicated thread.
 func onThread<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
     await withCheckedContinuation { continuation in
-        _ = SystemThread { continuation.resume(returning: work()) }
+        _ = SystemThread("blocking call") { continuation.resume(returning: work()) }
     }
 }

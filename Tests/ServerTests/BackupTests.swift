@@ -159,7 +159,7 @@ import Testing
         let stopping = StopSignal()
         let done = StopSignal()
         // Otherwise a failure would last for hours.
-        let end = SystemThread {
+        let end = SystemThread("test") {
             if done.pause(until: MonotonicClock.nanoseconds + 60_000_000_000) { stopping.trigger() }
         }
         defer {
@@ -350,7 +350,7 @@ import Testing
         let disk = HangingDisk()
         defer { disk.goesOn.trigger() }
         let scheduler = rig.scheduler(disk: disk)
-        let thread = SystemThread { scheduler.backUpIfDue() }
+        let thread = SystemThread("test") { scheduler.backUpIfDue() }
         try #require(!disk.hangs.pause(until: MonotonicClock.nanoseconds + 60_000_000_000))
         let pinned = rig.pages.committedState.index
         try rig.change()
@@ -376,7 +376,7 @@ import Testing
         let scheduler = rig.scheduler(disk: disk)
         scheduler.start()
         try #require(!disk.hangs.pause(until: MonotonicClock.nanoseconds + 60_000_000_000))
-        scheduler.stop(within: 1_000_000)
+        scheduler.stop(withinMilliseconds: 1)
 
         let next = rig.scheduler()
         next.start()

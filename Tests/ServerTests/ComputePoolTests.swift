@@ -11,7 +11,7 @@ import Testing
 @Suite struct ComputePoolTests {
     @Test("pool: a ping waits for a hung job, although other jobs finish")
     func hungJob() throws {
-        let pool = ComputePool(threads: 2)
+        let pool = ComputePool("test", threads: 2)
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let began = StopSignal()
         let released = StopSignal()

@@ -28,7 +28,7 @@ import Testing
         loop.execute {
             let environment = NIOLoopEnvironment(
                 loop: loop, inbox: ReplicaInbox(status: SharedStatus()),
-                pool: ComputePool(threads: 1))
+                pool: ComputePool("test", threads: 1))
             var count = 0
             func step() {
                 count += 1
@@ -55,7 +55,7 @@ import Testing
     func computing() throws {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let loop = group.next()
-        let pool = ComputePool(threads: 1)
+        let pool = ComputePool("test", threads: 1)
         let isAllThere = Heard()
         let finished = loop.makePromise(of: Int.self)
         loop.execute {

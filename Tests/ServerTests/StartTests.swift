@@ -123,7 +123,7 @@ import Transport
         // When probes come while it waits for them
         let targets = ["/livez", "/health?serializable=true", "/health", "/readyz", "/metrics"]
         let responses = Mutex<[String]>([])
-        let asking = SystemThread {
+        let asking = SystemThread("test") {
             for target in targets {
                 let response = UnixClient(path: "\(path).probes")?.get(target) ?? ""
                 responses.withLock { $0.append(response) }
@@ -185,7 +185,7 @@ import Transport
             identity: PeerIdentity(clusterID: 7, memberID: 2, name: "m2"), group: group, tls: nil,
             logger: Self.logger, respond: { _, bytes, _ in bytes.reversed() })
         let proxy = try #require(SilentPort())
-        let relay = SystemThread {
+        let relay = SystemThread("test") {
             let first = proxy.take()
             let second = proxy.take()
             if number == 2 { close(second) }

@@ -33,7 +33,7 @@ package final class ArchivePrefetch: @unchecked Sendable {
         self.fetch = fetch
         end = files.count
         // The threads are detached, because a command must not wait for a hung request whose file it does not need.
-        for _ in 0..<min(threads, files.count) { _ = SystemThread { [self] in run() } }
+        for _ in 0..<min(threads, files.count) { _ = SystemThread("prefetch") { [self] in run() } }
     }
 
     /// Waits for a file; nil if it is not the next one to be prefetched, so that the caller has to read it.

@@ -76,7 +76,7 @@ private final class DetachedWrite: @unchecked Sendable {
         let directory = DataDirectory.parent(of: output.path)
         guard Self.busyDirectories.withLock({ $0.insert(directory).inserted }) else { return nil }
         self.output = output
-        _ = SystemThread { [self] in
+        _ = SystemThread("backup write") { [self] in
             result = Result { () throws(CommandError) in try self.output.write(bytes, at: offset) }
             Self.busyDirectories.withLock { _ = $0.remove(directory) }
             ended.trigger()

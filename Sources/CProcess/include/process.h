@@ -1,4 +1,4 @@
-// process.h: starts a child process from an open executable, and lets that process confine itself.
+// process.h: starts a child process from an open executable, and sets attributes of a process or a thread.
 // Belongs here: declarations without system types. Never here: which limits apply (WorkerEntry.swift).
 #pragma once
 
@@ -24,6 +24,9 @@ int process_spawn(int executable, int stream, char *const *arguments, char *cons
 ///
 /// Returns 0, or -1 with errno.
 int process_confine(const char *name);
+
+/// Names the calling thread; the kernel keeps 15 bytes.
+void process_name_thread(const char *name);
 
 /// Turns transparent huge pages off for this process and its children, if the kernel allows it.
 void process_disable_huge_pages(void);

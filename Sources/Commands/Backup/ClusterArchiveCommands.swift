@@ -272,7 +272,7 @@ struct ClusterArchiveCommands {
         let ended = StopSignal()
         let wait = flags.text("wait")
         let limit = (deadline.milliseconds + Self.attemptMilliseconds) * 1_000_000
-        let watchdog = SystemThread {
+        let watchdog = SystemThread("watchdog") {
             guard ended.pause(until: limit) else { return }
             Console.warn(
                 "martlet: \(wait) and a grace period have passed: the archive or the cluster does not respond"

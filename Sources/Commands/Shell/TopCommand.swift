@@ -117,7 +117,7 @@ enum TopCommand {
         var raw = original
         raw.c_lflag &= ~tcflag_t(ICANON | ECHO | ISIG)
         tcsetattr(STDIN_FILENO, TCSANOW, &raw)
-        _ = SystemThread { [original] in
+        _ = SystemThread("keyboard") { [original] in
             let interrupt: UInt8 = 3
             var key: UInt8 = 0
             while read(STDIN_FILENO, &key, 1) == 1,

@@ -18,6 +18,17 @@ package enum ControlRequest: Sendable {
     /// Reads or changes the cluster settings.
     case config(ConfigRequest)
 
+    var byteCount: Int {
+        switch self {
+        case .format(let request): request.encoded().count
+        case .archive(let request): request.encoded().count
+        case .standby(let request): request.encoded().count
+        case .quota(let request): request.encoded().count
+        case .ca(let request): request.encoded().count
+        case .config(let request): request.encoded().count
+        }
+    }
+
     /// The API method whose access rule applies; nil for an action that members request on their own.
     var method: Method? {
         switch self {

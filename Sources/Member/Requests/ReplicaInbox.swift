@@ -69,6 +69,22 @@ package final class ReplicaInbox: @unchecked Sendable {
                 readsBegun: status.requests.readsBegun))
     }
 
+    /// Adds a request of this member whose outcome nobody awaits; returns false if the queue is full.
+    @discardableResult
+    package func submit(
+        _ body: ReplicaRequest.Body, byteCount: Int, as principal: Principal = .anonymous
+    ) -> Bool {
+        var batch = [
+            ReplicaRequest(origin: .nobody, body: body, byteCount: byteCount, principal: principal)
+        ]
+        add(&batch)
+        return batch.isEmpty
+    }
+
+    package func submit(_ request: ControlRequest, as principal: Principal = .anonymous) {
+        submit(.control(request), byteCount: request.byteCount, as: principal)
+    }
+
     /// Adds a peer's message, or drops it if too many bytes are waiting; Raft resends it.
     package func add(_ message: Message, stamp: SenderStamp, byteCount: Int) {
         monitor.lock()

@@ -13,17 +13,16 @@ internal import Synchronization
 
 /// Runs an `Archiver` until stopped; only `stop` ever waits for the thread, and only briefly.
 final class ArchiveThread: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner; `archiver`, `reader` and the other variables to the thread.
+    // @unchecked Sendable: `archiver` and the variables belong to the thread.
     /// Nil without the backup flags: the member then only reports whether another one writes the archive.
     private let archiver: Archiver?
     /// Whether the archiver is absent for a reason that `ConfigKeeper` reports.
     private let isSuspended: Bool
     private let pollMilliseconds: UInt64
-    private let reader: LoopStore
-    /// The cluster's cached archive record, with the database hash at which it was read.
-    private var record = (value: ArchiveRecord.empty, hash: UInt64(0))
+    private let records: ClusterRecords
+    /// The last archive record that could be read.
+    private var record = ArchiveRecord.empty
     private var lastRegistration: (body: ArchiveRequest, retryAt: Tick)?
-    private var clockWatch = ClockMonitor()
     private let member: MemberID
     private let inbox: ReplicaInbox
     private let clocks: PeerClocks
@@ -32,12 +31,10 @@ final class ArchiveThread: @unchecked Sendable {
     private let logger: Logger
     private let isDesignatedWriter: @Sendable () -> Bool
     private let holdLog: (LogIndex?) -> Void
-    /// Interrupts the pauses between polls; the thread then writes the last changes.
-    private let stopping = StopSignal()
+    /// Once canceled, it writes the last changes.
+    private let worker = Worker("archive")
     /// Cancels requests to the archive that are in flight.
     private let aborting = StopSignal()
-    private let ended = StopSignal()
-    private var thread: SystemThread?
 
     private static let retryMillisecondsMin: UInt64 = 250
     private static let retryMillisecondsMax: UInt64 = 8000
@@ -58,7 +55,7 @@ final class ArchiveThread: @unchecked Sendable {
         self.logger = logger
         member = backups.identity.member
         self.isDesignatedWriter = isDesignatedWriter
-        reader = LoopStore(pages: store.pages) { _ in }
+        records = backups.records
         isSuspended = plan == nil
         let retained = Int(clamping: backups.configuration.logRetentionBytes)
         holdLog = { [checkpoints = backups.checkpoints] first in
@@ -94,20 +91,21 @@ final class ArchiveThread: @unchecked Sendable {
         holdLog(.zero)
     }
 
-    func start() {
-        thread = SystemThread { [self] in
+    /// Starts the thread, unless the member neither writes an archive nor has one to monitor; call it again whenever
+    /// the cluster's records change.
+    func startIfNeeded(_ record: ArchiveRecord) {
+        guard archiver != nil || record.expectsArchive || isExpected else { return }
+        worker.start { [self] in
             if let archiver { run(archiver) } else { runWithoutArchiver() }
-            ended.trigger()
         }
+        if archiver == nil { worker.wake() }
     }
+
+    private var isExpected: Bool { metrics.monitor.withLock { $0.isExpected } }
 
     /// Writes the last changes and stops the thread; abandons the thread if its disk or bucket is unresponsive.
     func stop() {
-        stopping.trigger()
-        guard let thread = thread.take() else { return }
-        guard
-            ended.pause(until: MonotonicClock.nanoseconds + BackupScheduler.stopTimeoutNanoseconds)
-        else { return thread.join() }
+        guard !worker.stop(withinMilliseconds: BackupScheduler.stopMilliseconds) else { return }
         aborting.trigger()
         logger.warning(
             "the archive is unresponsive; stopping without waiting for it",
@@ -116,9 +114,10 @@ final class ArchiveThread: @unchecked Sendable {
 
     private func runWithoutArchiver() {
         var hasWarned = false
-        repeat {
-            checkClockIfDue()
+        var pause: UInt64 = 0
+        while worker.wait(milliseconds: pause) {
             let record = readRecord()
+            resetLagIfUnexpected()
             noteIdle(record: record)
             let isLeadingWithoutArchive = !record.location.isEmpty && isDesignatedWriter()
             if isLeadingWithoutArchive, !hasWarned, !isSuspended {
@@ -129,7 +128,8 @@ final class ArchiveThread: @unchecked Sendable {
                     """, metadata: ["archive": "\(record.location)"])
             }
             hasWarned = isLeadingWithoutArchive
-        } while stopping.pause(until: MonotonicClock.nanoseconds + pollMilliseconds * 1_000_000)
+            pause = record.expectsArchive ? pollMilliseconds : .max
+        }
     }
 
     private func run(_ archiver: Archiver) {
@@ -138,9 +138,9 @@ final class ArchiveThread: @unchecked Sendable {
         var wasWriter: Bool = false
         // The WAL is retained during the first idle polls, because this member may yet become the writer.
         var idlePolls = 0
-        while stopping.pause(until: MonotonicClock.nanoseconds + pause * 1_000_000) {
+        resetLagIfUnexpected()
+        while worker.wait(milliseconds: pause) {
             pause = pollMilliseconds
-            checkClockIfDue()
             guard isDesignatedWriter() else {
                 // Flush the buffered changes: they are committed, and the next writer may be stopped before it writes
                 // them.
@@ -190,22 +190,9 @@ final class ArchiveThread: @unchecked Sendable {
             now: MonotonicClock.now, clocks: clocks.read(), status: inbox.status)
     }
 
-    /// Reads the archive record, or returns the cached one on failure; the replica reports any corruption.
     private func readRecord() -> ArchiveRecord {
-        let hash = inbox.status.published.databaseHash
-        guard hash != record.hash, inbox.status.replica.incarnation != 0 else {
-            return record.value
-        }
-        do throws(StorageError) {
-            record.value = try reader.read { (keys, _) throws(StorageError) in
-                try ArchiveRecord(storedOn: keys.connection)
-            }
-            record.hash = hash
-        } catch {
-            logger.debug(
-                "failed to read the record of the archive", metadata: ["error": "\(error)"])
-        }
-        return record.value
+        record = records.current?.archive ?? record
+        return record
     }
 
     /// Proposes this member's archive location and chain, periodically, until the cluster has recorded them.
@@ -218,35 +205,12 @@ final class ArchiveThread: @unchecked Sendable {
             metrics.monitor.withLock({ $0.hasReports(from: leader, now: now) })
         else { return }
         lastRegistration = (body, now.advanced(milliseconds: ArchiveMonitor.reportMilliseconds))
-        submit(body)
+        inbox.submit(.archive(body))
     }
 
-    /// Submits a request that makes an idle leader check its clock; a busy leader checks it with each batch.
-    private func checkClockIfDue() {
-        guard inbox.status.raft.leader == member, inbox.status.replica.incarnation != 0 else {
-            return
-        }
-        let reading = clocks.read()
-        let term = inbox.status.raft.term.rawValue
-        let isDue = clockWatch.isCheckDue(reading, term: term) { [reader] in
-            do throws(StorageError) {
-                return try reader.read { (keys, _) throws(StorageError) in
-                    try RevisionTimes(connection: keys.connection).span(atOrBefore: .max)?.second
-                        ?? 0
-                }
-            } catch {
-                return 0
-            }
-        }
-        if isDue { submit(ArchiveRequest(.checkClock)) }
-    }
-
-    private func submit(_ body: ArchiveRequest) {
-        var request = [
-            ReplicaRequest(
-                origin: .nobody, body: .control(.archive(body)), byteCount: body.encoded().count)
-        ]
-        inbox.add(&request)
+    /// The lag counts from the moment at which an archive is first expected.
+    private func resetLagIfUnexpected() {
+        if !isExpected { noteIdle(record: .empty) }
     }
 
     private func noteIdle(record: ArchiveRecord?) {

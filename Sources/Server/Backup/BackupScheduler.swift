@@ -16,8 +16,7 @@ internal import Synchronization
 /// The thread can block forever, for example on a network file system whose server is down. Other threads can therefore
 /// release its pinned pages (`abortIfTooSlow`) and shut down without it (`stop`).
 final class BackupScheduler: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner; `monitor` guards the properties marked "Monitor"; the other
-    // variables belong to the thread.
+    // @unchecked Sendable: `monitor` guards the properties marked "Monitor"; the others belong to the thread.
     private let settings: BackupSettings
     private let writer: BackupWriter
     private let metrics: BackupMetrics
@@ -26,8 +25,7 @@ final class BackupScheduler: @unchecked Sendable {
     private let mayBeStale: @Sendable () -> Bool
     private let gapStart: @Sendable () -> Int64
     private let uploader: BackupUploader?
-    private let stopping = StopSignal()
-    private var thread: SystemThread?
+    private let worker = Worker("backup schedule")
     /// When the next backup is due, on the monotonic clock, because the wall clock can jump.
     private(set) var due: UInt64 = 0
     private var wasWriter = false
@@ -37,8 +35,6 @@ final class BackupScheduler: @unchecked Sendable {
     private var pendingUpload: BackupName?
     /// The consecutive polls at which this member was neither the designated writer nor up to date with a leader.
     private var cutOffPolls = 0
-    /// Triggered when the thread exits.
-    private let ended = StopSignal()
     private let monitor = Monitor()
     /// Monitor: the reader that pins the state for the running backup; nil once that state is copied.
     private weak var reader: SnapshotReader?
@@ -54,10 +50,10 @@ final class BackupScheduler: @unchecked Sendable {
     /// A new thread must wait for its predecessor, which may still be blocked on the disk after an in-process restart.
     private static let directoriesInUse = Mutex<Set<String>>([])
     /// How long `stop` waits for the thread to exit.
-    static let stopTimeoutNanoseconds: UInt64 = 3_000_000_000
+    static let stopMilliseconds: UInt64 = 3000
     /// A backup that has made no progress for this long counts as stuck.
     private static let stuckNanoseconds: UInt64 = 30_000_000_000
-    private static let pollNanoseconds: UInt64 = 1_000_000_000
+    private static let pollMilliseconds: UInt64 = 1000
     /// The polls between two searches of a cut-off member for a backup to upload; an ordinary election is shorter.
     private static let cutOffSearchPolls = 5
     /// The maximum delay before a failed backup is retried.
@@ -82,7 +78,7 @@ final class BackupScheduler: @unchecked Sendable {
         writer = BackupWriter(
             pages: pages, directory: settings.directory, dataDirectory: dataDirectory,
             identity: identity, bytesPerSecond: settings.bytesPerSecond, disk: disk,
-            key: key, stopping: stopping)
+            key: key, stopping: worker.stopping)
         self.uploader = uploader
         self.metrics = metrics
         self.logger = logger
@@ -94,20 +90,17 @@ final class BackupScheduler: @unchecked Sendable {
     func start() {
         uploader?.start()
         // Normal priority, because the store waits for locks that this thread takes for each page.
-        thread = SystemThread { [self] in
-            if claimDirectory() {
-                run()
-                Self.directoriesInUse.withLock { _ = $0.remove(settings.directory) }
-            }
-            ended.trigger()
+        worker.start { [self] in
+            guard claimDirectory() else { return }
+            run()
+            Self.directoriesInUse.withLock { _ = $0.remove(settings.directory) }
         }
     }
 
     /// Waits until no other thread uses the backup directory; returns false if the scheduler is stopped first.
     private func claimDirectory() -> Bool {
         while !Self.directoriesInUse.withLock({ $0.insert(settings.directory).inserted }) {
-            let next = MonotonicClock.nanoseconds + Self.pollNanoseconds
-            guard stopping.pause(until: next) else { return false }
+            guard worker.wait(milliseconds: Self.pollMilliseconds) else { return false }
         }
         return true
     }
@@ -116,13 +109,9 @@ final class BackupScheduler: @unchecked Sendable {
     ///
     /// A thread that is blocked on its disk is abandoned, and exits once the disk responds. Until then it keeps the
     /// page store in memory, and no other scheduler of this process uses the directory.
-    func stop(within nanoseconds: UInt64 = BackupScheduler.stopTimeoutNanoseconds) {
-        stopping.trigger()
+    func stop(withinMilliseconds limit: UInt64 = BackupScheduler.stopMilliseconds) {
         defer { uploader?.stop() }
-        guard let thread = thread.take() else { return }
-        guard ended.pause(until: MonotonicClock.nanoseconds + nanoseconds) else {
-            return thread.join()
-        }
+        guard !worker.stop(withinMilliseconds: limit) else { return }
         logger.error(
             "the backup disk is unresponsive; stopping without waiting for it",
             metadata: ["directory": "\(settings.directory)"])
@@ -173,9 +162,7 @@ final class BackupScheduler: @unchecked Sendable {
         // Every member checks the directory at startup, so that an unusable one is reported before it is needed.
         due = nextDue()
         wasWriter = true
-        while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
-            backUpIfDue()
-        }
+        while worker.wait(milliseconds: Self.pollMilliseconds) { backUpIfDue() }
     }
 
     /// Makes a backup if one is due; called periodically.

@@ -5,6 +5,7 @@
 
 internal import Backup
 internal import Etcd
+internal import Etcd
 internal import Logging
 internal import Machine
 internal import Settings
@@ -18,15 +19,11 @@ final class BackupUploader: Sendable {
     private let metrics: BackupMetrics
     private let logger: Logger
     private let newest = Mutex<BackupName?>(nil)
-    private let stopping = StopSignal()
-    /// Triggered when the thread exits.
-    private let ended = StopSignal()
-    private let thread = Mutex<SystemThread?>(nil)
+    private let worker = Worker("backup upload")
 
-    private static let pollNanoseconds: UInt64 = 1_000_000_000
     /// The delay before the first retry, which doubles with each further failure.
-    private static let retryNanoseconds: UInt64 = 60_000_000_000
-    private static let retryNanosecondsMax: UInt64 = 3_600_000_000_000
+    private static let retryMilliseconds: UInt64 = 60_000
+    private static let retryMillisecondsMax: UInt64 = 3_600_000
 
     init(
         to bucket: S3Bucket, from directory: String, metrics: BackupMetrics, logger: Logger
@@ -38,35 +35,33 @@ final class BackupUploader: Sendable {
     }
 
     /// Schedules the upload of a new backup, or of one that an earlier process may not have uploaded.
-    func note(_ name: BackupName) { newest.withLock { $0 = name } }
+    func note(_ name: BackupName) {
+        newest.withLock { $0 = name }
+        worker.wake()
+    }
 
     func start() {
-        let uploadThread = SystemThread { [self] in
-            var last: (name: BackupName, failures: Int, due: UInt64)?
-            while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
+        worker.start { [self] in
+            var last: (name: BackupName, failures: Int, due: Tick)?
+            while worker.wait(milliseconds: last?.due.since(MonotonicClock.now) ?? .max) {
                 guard let name = newest.withLock({ $0 }) else { continue }
                 // A newer backup does not inherit the previous backup's retry delay.
-                if let last, last.name == name, MonotonicClock.nanoseconds < last.due { continue }
+                if let last, last.name == name, MonotonicClock.now < last.due { continue }
                 let failures = last?.name == name ? last?.failures ?? 0 : 0
                 if upload(name) {
-                    last = (name, 0, .max)
+                    last = (name, 0, Tick(milliseconds: .max))
                 } else {
                     let pause = min(
-                        Self.retryNanoseconds << min(failures, 8), Self.retryNanosecondsMax)
-                    last = (name, failures + 1, MonotonicClock.nanoseconds + pause)
+                        Self.retryMilliseconds << min(failures, 8), Self.retryMillisecondsMax)
+                    last = (name, failures + 1, MonotonicClock.now.advanced(milliseconds: pause))
                 }
             }
-            ended.trigger()
         }
-        thread.withLock { $0 = uploadThread }
     }
 
     /// Stops the thread, and aborts a running upload.
     func stop() {
-        stopping.trigger()
-        guard let thread = thread.withLock({ $0 }) else { return }
-        let deadline = MonotonicClock.nanoseconds + BackupScheduler.stopTimeoutNanoseconds
-        guard ended.pause(until: deadline) else { return thread.join() }
+        guard !worker.stop(withinMilliseconds: BackupScheduler.stopMilliseconds) else { return }
         logger.warning(
             "the backup bucket is unresponsive; stopping without waiting for it",
             metadata: ["to": "\(bucket.location)"])
@@ -77,8 +72,8 @@ final class BackupUploader: Sendable {
         let began = MonotonicClock.nanoseconds
         do throws(S3Error) {
             let file = try open(name)
-            if try !bucket.has(file, as: name.text, stopping: stopping) {
-                try bucket.copy(file, as: name.text, stopping: stopping)
+            if try !bucket.has(file, as: name.text, stopping: worker.stopping) {
+                try bucket.copy(file, as: name.text, stopping: worker.stopping)
                 logger.info(
                     "copied a backup",
                     metadata: [

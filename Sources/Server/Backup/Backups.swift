@@ -41,10 +41,11 @@ final class Backups: @unchecked Sendable {
     let identity: Identity
     let inbox: ReplicaInbox
     let logger: Logger
-    let reader: ConfigReader
+    let records: ClusterRecords
     /// Set once, before the first `follow`.
     var checkpoints: CheckpointWork?
     var ca: CAKeeper?
+    var recoveryChanged: @Sendable () -> Void = {}
 
     let configuration: Configuration
     let store: OpenedStore
@@ -57,7 +58,7 @@ final class Backups: @unchecked Sendable {
     /// - Throws: if the flags name a key file that cannot be read, or a bucket without valid AWS settings.
     init(
         configuration: Configuration, identity: Identity, store: OpenedStore,
-        disk: PacedDisk,
+        records: ClusterRecords, disk: PacedDisk,
         inbox: ReplicaInbox, clocks: PeerClocks, metrics: Metrics, logger: Logger
     ) throws(NodeError) {
         self.configuration = configuration
@@ -68,8 +69,8 @@ final class Backups: @unchecked Sendable {
         self.clocks = clocks
         self.metrics = metrics
         self.logger = logger
-        reader = ConfigReader(store.pages)
-        if reader.current?.record.backup.credentials.isEmpty != false {
+        self.records = records
+        if records.current?.config.backup.credentials.isEmpty != false {
             _ = try configuration.backup.openBucket(partBytes: 0)
         }
         do { try configuration.backup.checkKeyFile() } catch { throw .configuration(error) }
@@ -118,9 +119,12 @@ final class Backups: @unchecked Sendable {
         isStarted = true
         let parts = running.withLock { $0 }
         parts?.scheduler?.start()
-        parts?.archive.start()
+        parts?.archive.startIfNeeded(records.current?.archive ?? .empty)
         parts?.recovery?.start()
     }
+
+    /// Any thread may call this after `start`.
+    func follow(_ record: ArchiveRecord) { running.withLock { $0?.archive }?.startIfNeeded(record) }
 
     func stopSchedule() {
         let parts = running.withLock { $0 }
@@ -135,13 +139,13 @@ final class Backups: @unchecked Sendable {
     private func writerCheck(for plan: Plan?) -> @Sendable () -> Bool {
         let status = inbox.status
         let source = configuration.backup.source
-        return { [member = identity.member, reader] in
+        return { [member = identity.member, records] in
             // Without an incarnation there is no data yet.
             guard status.replica.incarnation != 0, source == .member || status.raft.leader == member
             else { return false }
             // A plan that the database has outdated, as a plain one after a catch-up, must not write once more.
             guard let plan else { return true }
-            return reader.current.map { [$0.record.backup, $0.record.inherited] } == plan.source
+            return records.current.map { [$0.config.backup, $0.config.inherited] } == plan.source
         }
     }
 

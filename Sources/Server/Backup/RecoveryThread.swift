@@ -27,11 +27,11 @@ final class RecoveryThread: @unchecked Sendable {
     private let isDesignatedWriter: @Sendable () -> Bool
     private let status: SharedStatus
     private let logger: Logger
-    private let stopping = StopSignal()
-    private let ended = StopSignal()
+    private let worker = Worker("recovery record")
+    private let stateChanged: @Sendable () -> Void
     private let found = Mutex(State(isPending: true))
 
-    private static let pollNanoseconds: UInt64 = 1_000_000_000
+    private static let pollMilliseconds: UInt64 = 1000
     private static let checkMilliseconds: UInt64 = 30_000
     private static let retryMilliseconds: UInt64 = 5000
 
@@ -43,16 +43,17 @@ final class RecoveryThread: @unchecked Sendable {
         let buckets: [S3Bucket?] =
             (bucket == nil ? [] : [bucket]) + (plan.settings.directory.isEmpty ? [] : [nil])
         guard !plan.keys.isEmpty, !buckets.isEmpty else { return nil }
-        places = buckets.map { [stopping] in
+        places = buckets.map { [stopping = worker.stopping] in
             EncryptedArchive(backups.archive(of: plan, in: $0, stopping: stopping), keys: plan.keys)
         }
         self.isDesignatedWriter = isDesignatedWriter
         status = backups.inbox.status
         logger = backups.logger
+        stateChanged = backups.recoveryChanged
         var effective = backups.configuration
         effective.backup = plan.settings
-        content = { [reader = backups.reader, ca = backups.ca, effective] in
-            reader.current.flatMap { Self.record($0, effective, ca: ca?.view.withLock { $0 }) }
+        content = { [records = backups.records, ca = backups.ca, effective] in
+            records.current.flatMap { Self.record($0, effective, ca: ca?.view.withLock { $0 }) }
         }
     }
 
@@ -60,19 +61,19 @@ final class RecoveryThread: @unchecked Sendable {
 
     /// Nil while a part is missing, so that a complete record is never replaced by less.
     private static func record(
-        _ state: ConfigReader.State, _ configuration: Configuration, ca: CAKeeper.View?
+        _ state: ClusterRecords.State, _ configuration: Configuration, ca: CAKeeper.View?
     )
         -> RecoveryRecord?
     {
-        guard state.record.timeline != 0,
+        guard state.config.timeline != 0,
             ca.map({
                 !$0.keys.isEmpty
                     && PrivateKey.all(pem: $0.keys).count == $0.record.authorities.count
             }) != false
         else { return nil }
         return .with { record in
-            record.timeline = state.record.timeline
-            record.config = state.record
+            record.timeline = state.config.timeline
+            record.config = state.config
             record.config.proposal = .empty
             for setting in configuration.givenSettings where setting.isOfBackups {
                 record.config.backup.values[setting] = setting.value(in: configuration)
@@ -85,9 +86,11 @@ final class RecoveryThread: @unchecked Sendable {
     }
 
     func start() {
-        _ = SystemThread { [self] in
+        worker.start { [self] in
             var last: (record: RecoveryRecord?, due: Tick) = (nil, MonotonicClock.now)
             repeat {
+                let before = state
+                defer { if state != before { stateChanged() } }
                 // A member of the old cluster that comes back alone must find the successor too.
                 let writes = isDesignatedWriter()
                 guard writes || status.raft.leader == nil else {
@@ -102,16 +105,12 @@ final class RecoveryThread: @unchecked Sendable {
                     visitPlaces(record, writes: writes)
                     ? Self.checkMilliseconds : Self.retryMilliseconds
                 last = (writes ? record : nil, MonotonicClock.now.advanced(milliseconds: pause))
-            } while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds)
-            ended.trigger()
+            } while worker.wait(milliseconds: Self.pollMilliseconds)
         }
     }
 
     /// Abandons the thread if its disk or bucket is unresponsive.
-    func stop() {
-        stopping.trigger()
-        _ = ended.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds)
-    }
+    func stop() { worker.stop(withinMilliseconds: Self.pollMilliseconds) }
 
     /// Returns whether all places have responded.
     private func visitPlaces(_ record: RecoveryRecord, writes: Bool) -> Bool {
@@ -131,7 +130,7 @@ final class RecoveryThread: @unchecked Sendable {
                 failure = error
             }
         }
-        guard !stopping.isTriggered else { return true }
+        guard !worker.stopping.isTriggered else { return true }
         if let failure, before.failure.isEmpty {
             logger.error(
                 "failed to write the recovery record; will retry", metadata: ["error": "\(failure)"]

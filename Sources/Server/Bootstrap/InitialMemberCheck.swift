@@ -22,14 +22,13 @@ final class InitialMemberCheck: @unchecked Sendable {
     private let needsAll: Bool
     private let directory: DataDirectory
     private let logger: Logger
-    private let stopping = StopSignal()
+    private let worker = Worker("bootstrap check")
     /// The last warning that was logged; confined to the thread.
     private var lastWarning: BootstrapError?
     /// The URL at which the last queried member still runs etcd; confined to the thread.
     private var etcdURL: EndpointURL?
     /// The errors of this round's requests; confined to the thread.
     private var faults: [String] = []
-    private var thread: SystemThread?
 
     /// The pause between polls, each of which costs TLS handshakes: short at first, when members start together.
     static func pauseNanoseconds(after elapsed: UInt64) -> UInt64 {
@@ -48,13 +47,13 @@ final class InitialMemberCheck: @unchecked Sendable {
         self.client = client
         // Failures are expected while polling; a periodic warning summarizes them.
         self.client.failureLevel = .debug
-        self.client.stopping = stopping
+        self.client.stopping = worker.stopping
         self.directory = directory
         self.logger = logger
     }
 
     func start(confirmed: @escaping @Sendable () -> Void, failed: @escaping @Sendable () -> Void) {
-        thread = SystemThread { [self] in
+        worker.start { [self] in
             do throws(BootstrapError) {
                 if try run() { confirmed() }
             } catch {
@@ -65,10 +64,7 @@ final class InitialMemberCheck: @unchecked Sendable {
         }
     }
 
-    func stop() {
-        stopping.trigger()
-        thread?.join()
-    }
+    func stop() { worker.stop() }
 
     /// Returns true once this member may vote, or false if the node stops first.
     private func run() throws(BootstrapError) -> Bool {
@@ -91,7 +87,8 @@ final class InitialMemberCheck: @unchecked Sendable {
                 lastReport = now
                 logMissingMembers(verdicts)
             }
-            guard stopping.pause(until: now + Self.pauseNanoseconds(after: now - began)) else {
+            guard worker.stopping.pause(until: now + Self.pauseNanoseconds(after: now - began))
+            else {
                 return false
             }
         }

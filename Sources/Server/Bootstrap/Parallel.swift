@@ -23,7 +23,7 @@ package final class Parallel<Output: Sendable>: Sendable {
             slots.append(nil)
             return slots.count - 1
         }
-        _ = SystemThread { [self] in
+        Worker("request").start { [self] in
             let output = work()
             slots.withLock { $0[index] = output }
             monitor.withLock { finished.signal() }

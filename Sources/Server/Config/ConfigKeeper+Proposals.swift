@@ -88,9 +88,9 @@ extension ConfigKeeper: ConfigPreparer {
 
     // MARK: on the keeper's thread
 
-    func handleProposals(_ state: ConfigReader.State) {
-        let record = state.record
-        let proposal = state.record.proposal
+    func handleProposals(_ state: ClusterRecords.State) {
+        let record = state.config
+        let proposal = state.config.proposal
         let now = MonotonicClock.now
         if proposal.id != proposals.id { proposals = ProposalProgress(id: proposal.id, since: now) }
         if inbox.status.raft.leader == member, record.timeline != 0 { lead(record) }
@@ -108,7 +108,7 @@ extension ConfigKeeper: ConfigPreparer {
             $0.member = member.rawValue
             $0.refusal = proposals.refusal ?? ""
         }
-        guard !proposal.responses.contains(response), !stopping.isTriggered else { return }
+        guard !proposal.responses.contains(response), !worker.stopping.isTriggered else { return }
         submit(
             .respond,
             .with {
@@ -148,12 +148,7 @@ extension ConfigKeeper: ConfigPreparer {
             $0.action = action
             $0.change = change
         }
-        var requests = [
-            ReplicaRequest(
-                origin: .nobody, body: .control(.config(request)),
-                byteCount: request.encoded().count, principal: .member)
-        ]
-        inbox.add(&requests)
+        inbox.submit(.config(request), as: .member)
     }
 
     /// Throws unless this member could follow the change.
@@ -180,7 +175,7 @@ extension ConfigKeeper: ConfigPreparer {
         let failures = Parallel<String>.map(
             [settings], until: MonotonicClock.nanoseconds + Self.probeNanoseconds
         ) {
-            [backups, stopping] settings in
+            [backups, stopping = worker.stopping] settings in
             backups.probe(settings, isEncrypted: isEncrypted, stopping: stopping) ?? ""
         }
         let failure = failures[0] ?? "the bucket does not respond"

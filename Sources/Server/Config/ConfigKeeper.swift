@@ -16,7 +16,7 @@ internal import Storage
 internal import Synchronization
 
 final class ConfigKeeper: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner, and the other variables to the thread once it runs.
+    // @unchecked Sendable: the variables belong to the thread once it runs.
 
     let flags: Configuration
     /// Nil unless the member manages a CA.
@@ -25,7 +25,7 @@ final class ConfigKeeper: @unchecked Sendable {
     let inbox: ReplicaInbox
     let member: MemberID
     let logger: Logger
-    let stopping = StopSignal()
+    let worker = Worker("settings")
     var proposals = ProposalProgress()
 
     /// What admitted hosts may fetch; the credentials are by ID.
@@ -33,8 +33,7 @@ final class ConfigKeeper: @unchecked Sendable {
     private let directory: DataDirectory
     private let observer: MemberObserver
     private var client: BootstrapClient
-    private var thread: SystemThread?
-    private var followed: ConfigReader.State?
+    private var followed: ClusterRecords.State?
     private var failure = ""
     private var loggedFailure = ""
     private var recovery = RecoveryThread.State()
@@ -42,7 +41,8 @@ final class ConfigKeeper: @unchecked Sendable {
     /// The stored credentials that the record did not name at the last sweep.
     private var unused: (ids: [String], since: Tick) = ([], Tick(milliseconds: 0))
 
-    private static let tickNanoseconds: UInt64 = 500_000_000
+    /// The first check waits for the replica to start.
+    private static let startMilliseconds: UInt64 = 500
     /// How often a key file is read again, and a failure retried.
     private static let checkMilliseconds: UInt64 = 5000
     /// Longer than a request takes from storing its credentials to naming them in the record.
@@ -63,43 +63,45 @@ final class ConfigKeeper: @unchecked Sendable {
         self.client = client
         self.observer = observer
         self.client.failureLevel = .debug
-        self.client.stopping = stopping
-        follow(backups.reader.current)
+        self.client.stopping = worker.stopping
+        backups.recoveryChanged = worker.wake
+        follow(backups.records.current)
     }
 
     func start() {
         backups.start()
-        thread = SystemThread { [self] in
-            while stopping.pause(until: MonotonicClock.nanoseconds + Self.tickNanoseconds) {
-                guard let state = backups.reader.current else { continue }
-                let isDue = MonotonicClock.now >= nextCheck
-                guard isDue || state != followed || backups.recoveryState != recovery else {
-                    continue
-                }
-                fetchSecrets(for: state)
-                follow(state)
-                if exchange(&loggedFailure, with: failure) != failure, !failure.isEmpty {
-                    logger.error(
-                        "cannot write backups as they are configured",
-                        metadata: ["error": "\(failure)"])
-                }
-                handleProposals(state)
-                let isWaiting = state.record.proposal.id != 0 || state.record.timeline == 0
-                nextCheck = MonotonicClock.now.advanced(
-                    milliseconds: isWaiting ? 1000 : Self.checkMilliseconds)
-            }
-        }
+        nextCheck = MonotonicClock.now.advanced(milliseconds: Self.startMilliseconds)
+        worker.startRepeating { [self] in step() }
     }
 
-    func stop() {
-        stopping.trigger()
-        thread.take()?.join()
+    func stop() { worker.stop() }
+
+    /// Returns the milliseconds until the next check.
+    private func step() -> UInt64 {
+        // A wake-up follows once the records can be read again.
+        guard let state = backups.records.current else { return Self.checkMilliseconds }
+        let isDue = MonotonicClock.now >= nextCheck
+        if isDue || state != followed || backups.recoveryState != recovery {
+            fetchSecrets(for: state)
+            follow(state)
+            if exchange(&loggedFailure, with: failure) != failure, !failure.isEmpty {
+                logger.error(
+                    "cannot write backups as they are configured", metadata: ["error": "\(failure)"]
+                )
+            }
+            handleProposals(state)
+            let isWaiting = state.config.proposal.id != 0 || state.config.timeline == 0
+            let next = MonotonicClock.now.advanced(
+                milliseconds: isWaiting ? 1000 : Self.checkMilliseconds)
+            nextCheck = isDue ? next : min(nextCheck, next)
+        }
+        return nextCheck.since(MonotonicClock.now)
     }
 
     // MARK: following the record
 
-    private func follow(_ state: ConfigReader.State?) {
-        let record = state?.record ?? .empty
+    private func follow(_ state: ClusterRecords.State?) {
+        let record = state?.config ?? .empty
         var effective = flags.overridden(by: record.values + record.backup.values)
         var plan = Backups.Plan(record, settings: effective.backup)
         var failure = ""
@@ -117,10 +119,9 @@ final class ConfigKeeper: @unchecked Sendable {
         } catch {
             failure = "\(error)"
             if record.requiresKey { _ = Result { try mark(isEncrypted: true) } }
-            if state == nil { nextCheck = MonotonicClock.now }
             backups.suspend()
         }
-        if let before = followed?.record, record.generation > before.generation {
+        if let before = followed?.config, record.generation > before.generation {
             logChange(from: before, to: record)
         }
         self.failure = failure
@@ -128,7 +129,7 @@ final class ConfigKeeper: @unchecked Sendable {
         recovery = backups.recoveryState
         inbox.status.settings.follow(record, archiveLocation: effective.backup.archiveLocation)
         observer.follow(
-            effective, report(state ?? ConfigReader.State(), effective, key: plan.keys.first))
+            effective, report(state ?? ClusterRecords.State(), effective, key: plan.keys.first))
     }
 
     private func mark(isEncrypted: Bool) throws(CommandError) {
@@ -136,9 +137,9 @@ final class ConfigKeeper: @unchecked Sendable {
     }
 
     /// A sole member at an address that its cluster does not list may be a copy of the real one.
-    private func checkIsNoClone(_ state: ConfigReader.State) throws(CommandError) {
+    private func checkIsNoClone(_ state: ClusterRecords.State) throws(CommandError) {
         let own = flags.initialAdvertisePeerURLs.map(\.description)
-        guard !state.record.backup.values.isEmpty, state.members.count == 1,
+        guard !state.config.backup.values.isEmpty, state.members.count == 1,
             !state.members[0].peerURLs.contains(where: own.contains)
         else { return }
         throw .refused(
@@ -219,9 +220,9 @@ final class ConfigKeeper: @unchecked Sendable {
     }
 
     /// Asks the other members for what the record names and this one lacks; `follow` reports what stays missing.
-    private func fetchSecrets(for state: ConfigReader.State) {
+    private func fetchSecrets(for state: ClusterRecords.State) {
         guard let ca else { return }
-        let configs = [state.record.backup, state.record.inherited, state.record.proposal.backup]
+        let configs = [state.config.backup, state.config.inherited, state.config.proposal.backup]
         let ids = configs.map(\.credentials).filter { !$0.isEmpty }
         func isComplete() throws(CommandError) -> Bool {
             let keys = try heldKeys()
@@ -239,12 +240,11 @@ final class ConfigKeeper: @unchecked Sendable {
         }
         let request = BackupSecrets.with { $0.credentials = ids }.encoded()
         do throws(CommandError) {
-            var urls = state.members.filter { $0.id != member.rawValue }.flatMap(\.peerURLs)[...]
-            while try !isComplete(), let url = urls.popFirst().flatMap(EndpointURL.init(valid:)) {
-                guard
-                    var secrets = client.sendRequest(url, .backupSecretsRequest, request).flatMap(
-                        BackupSecrets.init(valid:))
-                else { continue }
+            try client.askOthers(
+                among: state.members.filter { $0.id != member.rawValue }, .backupSecretsRequest,
+                request, until: isComplete
+            ) { (response) throws(CommandError) in
+                guard var secrets = BackupSecrets(valid: response) else { return }
                 secrets.credentials.removeAll { !ids.contains(BucketCredentials.id(of: $0)) }
                 try ca.withFolder { [secrets] () throws(CommandError) in try ca.folder.add(secrets)
                 }
@@ -275,10 +275,12 @@ final class ConfigKeeper: @unchecked Sendable {
         }
     }
 
-    private func report(_ state: ConfigReader.State, _ effective: Configuration, key: RecoveryKey?)
+    private func report(
+        _ state: ClusterRecords.State, _ effective: Configuration, key: RecoveryKey?
+    )
         -> ConfigReport
     {
-        let record = state.record
+        let record = state.config
         let backup = effective.backup
         let isScheduled = !backup.directory.isEmpty
         let isOfLeader = backup.source == .leader
@@ -323,7 +325,7 @@ final class ConfigKeeper: @unchecked Sendable {
             $0.successor = recovery.successor
             $0.isRecordPending = recovery.isPending
             $0.hasInheritedSettings = !record.inherited.values.isEmpty
-            $0.lacksInheritedArchive = state.lacksInheritedArchive
+            $0.lacksInheritedArchive = state.archive.lacksInheritedArchive
         }
     }
 }

@@ -12,8 +12,8 @@ struct DiskPools: Sendable {
     private static let waitingMax = 4096
 
     init(loops: Int) {
-        page = ComputePool(threads: max(2, loops), waitingMax: Self.waitingMax)
-        bulk = ComputePool(threads: max(2, loops / 2), waitingMax: Self.waitingMax)
+        page = ComputePool("page read", threads: max(2, loops), waitingMax: Self.waitingMax)
+        bulk = ComputePool("bulk read", threads: max(2, loops / 2), waitingMax: Self.waitingMax)
     }
 
     subscript(queue: DiskQueue) -> ComputePool { queue == .page ? page : bulk }

@@ -28,7 +28,7 @@ final class DiskReadThread: @unchecked Sendable {
     /// Starts the thread, which runs until `stop`.
     init(_ file: any DiskFile) {
         self.file = file
-        _ = SystemThread { [self] in serve() }
+        Worker("replica reader").start { [self] in serve() }
     }
 
     /// Stops the thread; no read may be in progress.

@@ -9,8 +9,8 @@ internal import Storage
 
 /// Fills the operating system's page cache in the background; confined to its owner's thread.
 final class Preloader {
-    private let stopping = StopSignal()
-    private var thread: SystemThread?
+    private let worker = Worker("preloader")
+    private var isStarted = false
 
     /// The pages of one piece, 128 to 512 KiB; other reads and the WAL wait for one piece at most.
     private static let piecePages = 32...128
@@ -25,9 +25,9 @@ final class Preloader {
 
     /// Starts the thread, unless it has been started before.
     func start(_ pages: PageStore, on disk: PacedDisk, logger: Logger) {
-        guard thread == nil else { return }
+        guard !exchange(&isStarted, with: true) else { return }
         pages.fileCache.state = .preloading
-        thread = SystemThread { [stopping] in
+        worker.start { [stopping = worker.stopping] in
             let begin = MonotonicClock.nanoseconds
             let total = Int(pages.checkpointState.pageCount)
             let fitting = MemoryLimit.cacheableBytes() / PageLimits.pageBytes
@@ -44,10 +44,7 @@ final class Preloader {
         }
     }
 
-    func stop() {
-        stopping.trigger()
-        thread?.join()
-    }
+    func stop() { worker.stop() }
 
     /// Reads the first `total` pages; returns how many it has read, which is fewer after an error or a stop.
     private static func read(

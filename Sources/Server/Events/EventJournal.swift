@@ -22,7 +22,7 @@ final class EventJournal: Sendable {
     static let eventsMax = 1000
     /// How many events an ordinary report has.
     private static let reportedMax = 60
-    private static let tickNanoseconds: UInt64 = 1_000_000_000
+    private static let tickMilliseconds: UInt64 = 1000
     private static let pauseMillisecondsMin: Int64 = 2500
     private static let stepMillisecondsMin: Int64 = 1000
 
@@ -31,8 +31,9 @@ final class EventJournal: Sendable {
     private let file: EventFile
     private let warning: RateLimitedWarning
     private let state = Mutex(State())
-    private let stopping = StopSignal()
-    private let ended = StopSignal()
+    private let sampler = Worker("event sampler")
+    /// A thread of its own, because events must go on while the disk hangs.
+    private let writer = Worker("event writer")
 
     init(of name: String, in directory: DataDirectory, logger: Logger) {
         self.name = name
@@ -133,21 +134,18 @@ final class EventJournal: Sendable {
     /// - Parameter conditions: returns the events that apply now, each with the milliseconds by which it was noticed
     ///   late in `start`.
     func start(_ conditions: @escaping @Sendable () -> [MemberEvent]) {
-        // The file has a thread of its own, because events must go on while the disk hangs.
-        _ = SystemThread { [self] in
+        writer.start { [self] in
             var file = self.file
             var savedBootTime = state.withLock { $0.log.bootTime }
             repeat {
                 save(to: &file, &savedBootTime)
-            } while stopping.pause(
-                until: MonotonicClock.nanoseconds + 2 * Self.tickNanoseconds)
+            } while writer.wait(milliseconds: 2 * Self.tickMilliseconds)
             save(to: &file, &savedBootTime)
-            ended.trigger()
         }
-        _ = SystemThread { [self] in
+        sampler.start { [self] in
             var ongoing = [MemberEvent]()
             var last = BootClock.milliseconds
-            while stopping.pause(until: MonotonicClock.nanoseconds + Self.tickNanoseconds) {
+            while sampler.wait(milliseconds: Self.tickMilliseconds) {
                 let gap = BootClock.milliseconds - last
                 last += gap
                 if gap >= Self.pauseMillisecondsMin {
@@ -203,7 +201,7 @@ final class EventJournal: Sendable {
     /// Records why the member stops; it gives up on a disk that does not respond.
     func stop(because reason: String) {
         change { log, _ in log.stopReason = reason }
-        stopping.trigger()
-        _ = ended.pause(until: MonotonicClock.nanoseconds + Self.tickNanoseconds)
+        sampler.cancel()
+        writer.stop(withinMilliseconds: Self.tickMilliseconds)
     }
 }

@@ -8,17 +8,15 @@ internal import Machine
 internal import Member
 internal import Settings
 internal import Storage
+internal import Synchronization
 
 /// Keeps the files of a storage directory up to date, on a thread of its own.
 final class ClusterFiles: @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards `rows` and `isStopping`; `written` belongs to the thread; `thread` to the
-    // owner.
-    private let monitor = Monitor()
-    private let changed = MonitorCondition()
-    private var rows: [MemberRow]?
-    private var isStopping = false
+    // @unchecked Sendable: `written` belongs to the thread.
+    private let worker = Worker("cluster files")
+    /// The members that are yet to be written.
+    private let pending = Mutex<[MemberRow]?>(nil)
     private var written: StorageFolder
-    private var thread: SystemThread?
     private let directory: String
     /// This member, with its currently configured addresses.
     private let member: MemberRow
@@ -38,8 +36,11 @@ final class ClusterFiles: @unchecked Sendable {
         self.inbox = inbox
         self.disk = disk
         self.logger = logger
-        thread = SystemThread { [self] in
-            while let rows = next() {
+        worker.start { [self] in
+            var isRunning = true
+            while isRunning {
+                isRunning = worker.wait()
+                guard let rows = pending.withLock({ $0.take() }) else { continue }
                 if !updateAddressIfMoved(rows) { write(rows) }
             }
         }
@@ -47,27 +48,12 @@ final class ClusterFiles: @unchecked Sendable {
 
     /// Reports a membership change; thread-safe.
     func set(_ rows: [MemberRow]) {
-        monitor.lock()
-        self.rows = rows
-        changed.signal()
-        monitor.unlock()
+        pending.withLock { $0 = rows }
+        worker.wake()
     }
 
-    func stop() {
-        monitor.lock()
-        isStopping = true
-        changed.signal()
-        monitor.unlock()
-        thread?.join()
-    }
-
-    /// Waits for a membership change; returns nil when stopping.
-    private func next() -> [MemberRow]? {
-        monitor.lock()
-        defer { monitor.unlock() }
-        while rows == nil, !isStopping { changed.wait(monitor) }
-        return rows.take()
-    }
+    /// Writes the last change, and stops the thread.
+    func stop() { worker.stop() }
 
     /// Submits a member update if this node's address has changed in a single-node cluster.
     ///
@@ -88,11 +74,7 @@ final class ClusterFiles: @unchecked Sendable {
         var change = MemberUpdateRequest.empty
         change.id = member.id
         change.peerURLs = member.peerURLs
-        var batch = [
-            ReplicaRequest(
-                origin: .nobody, body: .memberUpdate(change), byteCount: 256, principal: .member)
-        ]
-        inbox.add(&batch)
+        inbox.submit(.memberUpdate(change), byteCount: 256, as: .member)
         return true
     }
 

@@ -17,9 +17,9 @@ final class StatefulSetWatch: Sendable {
     private let status: RaftStatus
     private let inbox: ReplicaInbox
     private let logger: Logger
-    private let stopping = StopSignal()
+    private let worker = Worker("StatefulSet")
 
-    private static let pollNanoseconds: UInt64 = 10_000_000_000
+    private static let pollMilliseconds: UInt64 = 10_000
 
     /// Nil without `--martlet-members`, or outside a StatefulSet.
     init?(
@@ -37,10 +37,10 @@ final class StatefulSetWatch: Sendable {
     }
 
     func start() {
-        _ = SystemThread { [self] in
+        worker.start { [self] in
             var declared: (request: DeclareMembersRequest, term: Term)?
             var lastWarning = ""
-            while stopping.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
+            while worker.wait(milliseconds: Self.pollMilliseconds) {
                 guard status.leader == ownID else { continue }
                 do throws(KubernetesError) {
                     guard var desired = try set.desiredState()?.request else { continue }
@@ -48,12 +48,9 @@ final class StatefulSetWatch: Sendable {
                     // Submit the count once per term, and again when it changes.
                     let term = status.term
                     guard declared?.request != desired || declared?.term != term else { continue }
-                    var request = [
-                        ReplicaRequest(
-                            origin: .nobody, body: .declareMembers(desired), byteCount: 64)
-                    ]
-                    inbox.add(&request)
-                    if request.isEmpty { declared = (desired, term) }
+                    if inbox.submit(.declareMembers(desired), byteCount: 64) {
+                        declared = (desired, term)
+                    }
                 } catch {
                     if error.reason != lastWarning {
                         logger.warning(
@@ -67,5 +64,5 @@ final class StatefulSetWatch: Sendable {
     }
 
     /// Signals the thread to exit without joining it, because it may be waiting for the API server.
-    func stop() { stopping.trigger() }
+    func stop() { worker.cancel() }
 }

@@ -15,16 +15,13 @@ internal import Synchronization
 final class LineWriter: @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards every var; `file` belongs to the thread once it runs.
     private let monitor = Monitor()
-    private let arrived = MonitorCondition()
-    private let ended = MonitorCondition()
     private var waiting: [[UInt8]] = []
     private var waitingBytes = 0
     /// Lines dropped since the thread last emptied the buffer.
     private var recentDrops: UInt64 = 0
     /// Called if reopening the file fails; non-nil only while a reopen is pending.
     private var reopenFailureHandler: (@Sendable (String) -> Void)?
-    private var isStopping = false
-    private var hasEnded = false
+    private let worker = Worker("line writer")
     private let dropped = Atomic<UInt64>(0)
     private let waitingBytesMax: Int
     /// Maximum bytes per write call, unless a single line is longer.
@@ -62,8 +59,7 @@ final class LineWriter: @unchecked Sendable {
             file = try RotatingFile(path, rotation: rotation)
             chunkBytesMax = min(Self.fileBytesMax, rotation.bytesMax ?? .max)
         }
-        // The thread is never joined, so that a hung write cannot prevent the process from exiting.
-        _ = SystemThread { [self] in run() }
+        worker.start { [self] in run() }
     }
 
     /// Lines that did not reach the output since the start.
@@ -82,7 +78,7 @@ final class LineWriter: @unchecked Sendable {
         }
         monitor.unlock()
         if !fits { dropped.wrappingAdd(1, ordering: .relaxed) }
-        if isFirst { arrived.signal() }
+        if isFirst { worker.wake() }
     }
 
     /// Reopens the file after external rotation; lines queued from now on go to the new file.
@@ -90,26 +86,19 @@ final class LineWriter: @unchecked Sendable {
     /// - Parameter failed: called on the writer thread if reopening fails; the old file then stays open.
     func reopen(failed: @escaping @Sendable (String) -> Void) {
         monitor.withLock { reopenFailureHandler = failed }
-        arrived.signal()
+        worker.wake()
     }
 
     /// Asks the thread to exit once the buffer is empty.
-    func finish() {
-        monitor.withLock { isStopping = true }
-        arrived.signal()
-    }
+    func finish() { worker.cancel() }
 
-    /// Waits for the thread to exit after `finish`; supports one caller at a time.
+    /// Waits for the thread to exit after `finish`.
     ///
     /// - Parameter deadline: monotonic time in nanoseconds.
     /// - Returns: false if lines were still unwritten at the deadline.
     func waitForEnd(until deadline: UInt64) -> Bool {
-        monitor.lock()
-        defer { monitor.unlock() }
-        while !hasEnded, MonotonicClock.nanoseconds < deadline {
-            ended.wait(monitor, untilNanoseconds: deadline)
-        }
-        return hasEnded
+        let now = MonotonicClock.nanoseconds
+        return worker.join(withinMilliseconds: (max(deadline, now) - now) / 1_000_000 + 1)
     }
 
     private func run() {
@@ -118,15 +107,14 @@ final class LineWriter: @unchecked Sendable {
         var isFailing = false
         while true {
             lines.removeAll(keepingCapacity: true)
+            // Read first, so that the lines which were queued before `finish` are still written.
+            let isFinishing = worker.stopping.isTriggered
             monitor.lock()
-            while waiting.isEmpty, reopenFailureHandler == nil, !isStopping {
-                arrived.wait(monitor)
-            }
             if waiting.isEmpty, reopenFailureHandler == nil {
-                hasEnded = true
                 monitor.unlock()
-                ended.signal()
-                return
+                if isFinishing { return }
+                _ = worker.wait()
+                continue
             }
             swap(&lines, &waiting)
             waitingBytes = 0

@@ -150,13 +150,10 @@ extension EndpointURL {
 
 /// Opens the client ports on a dedicated thread, as soon as the replica can serve requests.
 final class ClientPortOpener: @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards every var except `thread` and `ports`, which belong to the owner; the
-    // thread uses `ports` until it exits.
+    // @unchecked Sendable: `monitor` guards `gate`; `ports` belongs to the owner, and to the thread while that runs.
     private let monitor = Monitor()
-    private let changed = MonitorCondition()
     private var gate = ClientGate()
-    private var isStopping = false
-    private var thread: SystemThread?
+    private let worker = Worker("port opener")
     private var ports: ClientPorts?
     let diversion = ClientDiversion { Endpoints.isDiagnostic($0) }
 
@@ -170,10 +167,8 @@ final class ClientPortOpener: @unchecked Sendable {
 
     /// Records a condition that affects when the ports open, and wakes the thread to check again.
     func record(_ reason: ClientGate.Condition) {
-        monitor.lock()
-        defer { monitor.unlock() }
-        gate.record(reason)
-        changed.signal()
+        monitor.withLock { gate.record(reason) }
+        worker.wake()
     }
 
     /// - Parameters:
@@ -184,7 +179,7 @@ final class ClientPortOpener: @unchecked Sendable {
         failed: @escaping @Sendable (TransportError) -> Void
     ) {
         self.ports = ports
-        thread = SystemThread { [self] in
+        worker.start { [self] in
             do throws(TransportError) {
                 self.ports?.serveProbes()
                 guard wait(peers, logger) else { return }
@@ -198,20 +193,16 @@ final class ClientPortOpener: @unchecked Sendable {
     }
 
     func stop(awaitsCalls: Bool) {
-        monitor.lock()
-        isStopping = true
-        changed.signal()
-        monitor.unlock()
-        thread?.join()
+        worker.stop()
         ports?.close(awaitsCalls: awaitsCalls)
     }
 
     /// Waits until the ports may open; returns false if the node stops first.
     private func wait(_ peers: PeerMetrics, _ logger: Logger) -> Bool {
-        monitor.lock()
-        defer { monitor.unlock() }
-        while !isStopping {
-            switch gate.check(now: MonotonicClock.now) {
+        var pause: UInt64 = 0
+        while worker.wait(milliseconds: pause) {
+            let now = MonotonicClock.now
+            switch monitor.withLock({ gate.check(now: now) }) {
             case .open: return true
             case .openWithoutQuorum:
                 logger.warning("no quorum yet: serving only requests that do not need one")
@@ -220,7 +211,7 @@ final class ClientPortOpener: @unchecked Sendable {
                 if isOverdue, !peers.isReceivingSnapshot {
                     logger.warning("waiting for the other members: nothing can be served yet")
                 }
-                changed.wait(monitor, untilNanoseconds: deadline.milliseconds * 1_000_000)
+                pause = deadline.since(now)
             }
         }
         return false

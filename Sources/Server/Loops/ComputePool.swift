@@ -18,14 +18,29 @@ final class ComputePool: Sendable {
     }
 
     private let jobs = Mutex(Jobs())
+    private let name: String
     private let pool: NIOThreadPool
+    private let mayStart = Mutex(true)
     private let waiting = Atomic<Int>(0)
     private let waitingMax: Int
 
-    init(threads: Int, waitingMax: Int = AuthLimits.computationsWaitingMax) {
+    /// - Parameters:
+    ///   - name: `top -H` shows it, with the thread's number.
+    ///   - startsOnDemand: whether the threads start with the first job, and so inherit its caller's scheduling policy.
+    init(
+        _ name: String, threads: Int, waitingMax: Int = AuthLimits.computationsWaitingMax,
+        startsOnDemand: Bool = false
+    ) {
+        self.name = name
         self.waitingMax = waitingMax
         pool = NIOThreadPool(numberOfThreads: threads)
-        pool.start()
+        if !startsOnDemand { start() }
+    }
+
+    private func start() {
+        mayStart.withLock {
+            if exchange(&$0, with: false) { pool._start(threadNamePrefix: "\(name) ") }
+        }
     }
 
     /// Runs `work` on the pool, then `done` on `loop`; returns false if the queue is full.
@@ -39,6 +54,7 @@ final class ComputePool: Sendable {
             waiting.wrappingSubtract(1, ordering: .relaxed)
             return false
         }
+        start()
         pool.submit { [self] state in
             defer { waiting.wrappingSubtract(1, ordering: .relaxed) }
             guard state == .active else { return }
@@ -56,6 +72,7 @@ final class ComputePool: Sendable {
 
     /// Runs work that nobody waits for; the caller limits how much of it is queued.
     func run(_ work: @escaping @Sendable () -> Void) {
+        start()
         pool.submit { if $0 == .active { work() } }
     }
 
@@ -81,6 +98,7 @@ final class ComputePool: Sendable {
 
     /// Stops the threads, and drops queued work.
     func stop() throws {
+        mayStart.withLock { $0 = false }
         try pool.syncShutdownGracefully()
     }
 }

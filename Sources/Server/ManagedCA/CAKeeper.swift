@@ -27,7 +27,6 @@ final class CAKeeper: Sendable {
     private struct Progress {
         var members: [WireMember] = []
         var stored: CARecord?
-        var applied: LogIndex?
         /// What this host has, and from when on new connections use it; nil after a failure.
         var own: (host: CARecord.Host, since: Tick)?
         /// In seconds since 1970.
@@ -43,14 +42,16 @@ final class CAKeeper: Sendable {
     let folderLock = Monitor()
     let logger: Logger
     private let configuration: Configuration
-    private let pages: PageStore
+    private let records: ClusterRecords
     private let inbox: ReplicaInbox
     private let client: BootstrapClient
     private let metrics: CertificateMetrics
-    private let stopping = StopSignal()
-    private let thread = Mutex<SystemThread?>(nil)
+    let worker = Worker("certificates")
 
-    private static let tickNanoseconds: UInt64 = 500_000_000
+    /// The pause while the cluster has yet to learn something from this member.
+    private static let pendingMilliseconds: UInt64 = 500
+    /// The longest pause, because renewals follow the wall clock, which can step.
+    private static let pauseSecondsMax: Int64 = 5
     /// How long a listener may go on using the files that it has loaded.
     private static let reloadMilliseconds: UInt64 = 1500
     private static let retryMilliseconds: UInt64 = 3000
@@ -59,16 +60,16 @@ final class CAKeeper: Sendable {
 
     /// Nil unless the member manages a CA.
     init?(
-        configuration: Configuration, pages: PageStore, inbox: ReplicaInbox,
+        configuration: Configuration, records: ClusterRecords, inbox: ReplicaInbox,
         client: BootstrapClient, metrics: CertificateMetrics, logger: Logger
     ) {
         guard let folder = CAFolder(of: configuration) else { return nil }
         var quiet = client
         quiet.failureLevel = .debug
-        quiet.stopping = stopping
+        quiet.stopping = worker.stopping
         self.folder = folder
         self.configuration = configuration
-        self.pages = pages
+        self.records = records
         self.inbox = inbox
         self.client = quiet
         self.metrics = metrics
@@ -103,40 +104,31 @@ final class CAKeeper: Sendable {
     }
 
     func start() {
-        let started = SystemThread { [self] in
-            let store = LoopStore(pages: pages) { _ in }
+        worker.start { [self] in
             var progress = Progress()
-            repeat {
-                tick(store, &progress)
-            } while stopping.pause(until: MonotonicClock.nanoseconds + Self.tickNanoseconds)
+            while worker.wait(milliseconds: step(&progress)) {}
         }
-        thread.withLock { $0 = started }
     }
 
-    func stop() {
-        stopping.trigger()
-        thread.withLock { $0.take() }?.join()
-    }
+    func stop() { worker.stop() }
 
-    private func tick(_ store: LoopStore, _ progress: inout Progress) {
-        let hasChanged = read(store, &progress)
+    /// Returns the milliseconds until the next step.
+    private func step(_ progress: inout Progress) -> UInt64 {
+        let hasChanged = read(&progress)
         let now = MonotonicClock.now
         let isRenewalDue =
             progress.failure.isEmpty && WallClock.secondsSince1970 >= progress.nextRenewal
         if hasChanged || isRenewalDue || now >= progress.nextCheck { updateFiles(&progress) }
         let record = view.withLock { $0.record }
-        if let request = request(for: record, progress), inbox.status.raft.leader != nil,
+        let request = request(for: record, progress)
+        if let request, inbox.status.raft.leader != nil,
             progress.lastRequest.map({
                 $0.request != request || now.since($0.time) >= Self.retryMilliseconds
             })
                 ?? true
         {
             progress.lastRequest = (request, now)
-            let body = ReplicaRequest.Body.control(.ca(request))
-            var requests = [
-                ReplicaRequest(origin: .nobody, body: body, byteCount: request.encoded().count)
-            ]
-            inbox.add(&requests)
+            inbox.submit(.ca(request))
         }
         let report = CAReport.with {
             $0.failure = progress.failure
@@ -147,28 +139,22 @@ final class CAKeeper: Sendable {
             $0.awaited = record.awaited(members: names)
         }
         metrics.ca.withLock { $0 = report }
+        guard request == nil, progress.own?.since ?? now <= now else {
+            return Self.pendingMilliseconds
+        }
+        let second = WallClock.secondsSince1970
+        let renewal = progress.failure.isEmpty ? progress.nextRenewal : .max
+        let seconds = min(max(renewal, second + 1) - second, Self.pauseSecondsMax)
+        return min(UInt64(seconds) * 1000, progress.nextCheck.since(MonotonicClock.now))
     }
 
     /// Reads the record and the members; returns whether they have changed.
-    private func read(_ store: LoopStore, _ progress: inout Progress) -> Bool {
-        let published = inbox.status.published
-        let before = (progress.stored, progress.members)
-        let applied = published.applied
-        guard published.totalBytes > 0, applied != progress.applied else { return false }
-        do throws(StorageError) {
-            (progress.stored, progress.members) = try store.read {
-                (reader, _) throws(StorageError) in
-                (
-                    try CARecord(storedOn: reader.connection),
-                    try MemberTable(connection: reader.connection).all().map(WireMember.init)
-                )
-            }
-            progress.applied = applied
-        } catch {
-            // The replica reports and repairs a corrupt database.
-            logger.debug("cannot read the CA's record", metadata: ["error": "\(error)"])
-        }
-        return before != (progress.stored, progress.members)
+    private func read(_ progress: inout Progress) -> Bool {
+        guard let state = records.current else { return false }
+        let hasChanged = progress.stored != state.ca || progress.members != state.members
+        progress.stored = state.ca
+        progress.members = state.members
+        return hasChanged
     }
 
     private func updateFiles(_ progress: inout Progress) {
@@ -183,7 +169,7 @@ final class CAKeeper: Sendable {
         } catch {
             failure = "\(error)"
             progress.own = nil
-            if failure != progress.failure, !stopping.isTriggered {
+            if failure != progress.failure, !worker.stopping.isTriggered {
                 logger.warning(
                     "cannot maintain the certificates", metadata: ["error": "\(failure)"])
             }
@@ -211,11 +197,11 @@ final class CAKeeper: Sendable {
         let pins = record.authorities.map(\.pin)
         var keys = try folder.caKeys().filter { pins.contains($0.publicKey.pin) }
         view.withLock { $0 = View(record: record, keys: keys.map(\.pem).joined()) }
-        let others = progress.members.filter { $0.name != configuration.name }
-        for url in others.flatMap(\.peerURLs).compactMap(EndpointURL.init(valid:))
-        where keys.count < pins.count {
-            let pem = String(
-                decoding: client.sendRequest(url, .caKeysRequest, []) ?? [], as: UTF8.self)
+        try client.askOthers(
+            among: progress.members.filter { $0.name != configuration.name }, .caKeysRequest, [],
+            until: { keys.count >= pins.count }
+        ) { (response) throws(CommandError) in
+            let pem = String(decoding: response, as: UTF8.self)
             try withFolder { () throws(CommandError) in try folder.add(keys: pem, among: pins) }
             keys = try folder.caKeys().filter { pins.contains($0.publicKey.pin) }
             view.withLock { $0.keys = keys.map(\.pem).joined() }

@@ -14,13 +14,12 @@ internal import Storage
 
 /// Watches one node's memory on a thread of its own.
 final class MemoryMonitor: @unchecked Sendable {
-    // @unchecked Sendable: `thread` belongs to the owner, and the other vars to the thread.
+    // @unchecked Sendable: the vars belong to the thread.
     private let budget: MemoryBudget
     private let clients: ClientMemory
     private let pages: PageStore
     private let status: SharedStatus
-    private let stopping = StopSignal()
-    private var thread: SystemThread?
+    private let worker = Worker("memory monitor")
     /// The memory of leases, and what the page table uses beyond its share; both are charged to the clients' share.
     private let overflow: MemoryCharge
     private let tooSmall: RateLimitedWarning
@@ -54,16 +53,9 @@ final class MemoryMonitor: @unchecked Sendable {
         tooSmall = RateLimitedWarning(logger, seconds: 3600)
     }
 
-    func start() {
-        thread = SystemThread { [self] in
-            while stopping.pause(until: MonotonicClock.nanoseconds + check() * 1_000_000) {}
-        }
-    }
+    func start() { worker.startRepeating { [self] in check() } }
 
-    func stop() {
-        stopping.trigger()
-        thread?.join()
-    }
+    func stop() { worker.stop() }
 
     /// Returns the milliseconds until the next check, which comes sooner the less memory is left.
     private func check() -> UInt64 {

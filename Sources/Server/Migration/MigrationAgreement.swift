@@ -67,7 +67,7 @@ struct MigrationAgreement {
         let vote = MigrationVote(
             identity: identity, voters: members.filter { $0.role == .voter }.map(\.member),
             state: state, seed: .random(in: 0 ... .max), now: MonotonicClock.now)
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        let group = MultiThreadedEventLoopGroup.named("migration loop")
         defer {
             group.shutdownGracefully { [logger] error in
                 if let error { logger.warning("an event loop failed to shut down: \(error)") }

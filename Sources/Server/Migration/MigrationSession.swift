@@ -66,7 +66,7 @@ final class MigrationSession: @unchecked Sendable {
     func run(
         makeImage: () throws(CommandError) -> MigrationImage
     ) throws(CommandError) -> MigrationState {
-        var pollers: [MemberID: SystemThread] = [:]
+        var pollers: [MemberID: Worker] = [:]
         defer {
             stopping.trigger()
             for poller in pollers.values { poller.join() }
@@ -74,7 +74,8 @@ final class MigrationSession: @unchecked Sendable {
         var nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
         while true {
             for row in others where pollers[row.member] == nil {
-                pollers[row.member] = SystemThread { [self] in poll(row) }
+                pollers[row.member] = Worker("migration")
+                pollers[row.member]?.start { [self] in poll(row) }
             }
             let (duty, isOver) = try currentAction()
             if isOver { break }

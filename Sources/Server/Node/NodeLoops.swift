@@ -15,7 +15,7 @@ final class NodeLoops {
     private var probes: ProbePorts?
 
     init(count: Int = 1) {
-        group = MultiThreadedEventLoopGroup(numberOfThreads: count)
+        group = .named("client loop", count: count)
         set = LoopSet(group: group)
     }
 

@@ -45,7 +45,7 @@ final class ServerNode {
     let group: MultiThreadedEventLoopGroup
     /// One thread for the replica and all peer connections: a single wake-up sends a turn's output to every peer, and
     /// client traffic cannot delay heartbeats.
-    let peerGroup = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    let peerGroup = MultiThreadedEventLoopGroup.named("replica")
     private let inbox: ReplicaInbox
     let pages: PageStore
     private let log: LogStore
@@ -60,9 +60,9 @@ final class ServerNode {
     let portOpener = ClientPortOpener()
     private let authSettings: AuthSettings
     /// Uses at most half of the processors, so that a burst of logins cannot starve other requests.
-    private let pool = ComputePool(threads: max(1, Processors.used / 2))
+    private let pool = ComputePool("compute", threads: max(1, Processors.used / 2))
     /// One thread per open SQL query, to serve its worker process, so that a slow query delays no other.
-    private let queryPool = ComputePool(threads: Query.openMax)
+    private let queryPool = ComputePool("SQL", threads: Query.openMax, startsOnDemand: true)
     private(set) lazy var diskPools = DiskPools(loops: loops.mailboxes.count)
     private let disk: PacedDisk
     private let preloader = Preloader()
@@ -72,6 +72,8 @@ final class ServerNode {
     private let initialMemberCheck: InitialMemberCheck?
     /// Temporary peer ports of a bootstrapping or joining member; closed when the real peer ports open.
     private var earlyPorts: EarlyPeerPorts?
+    private let records: ClusterRecords
+    private let clockCheck = ClockCheck()
     private let backups: Backups
     private var configKeeper: ConfigKeeper?
     private var standby: StandbyThread?
@@ -119,8 +121,10 @@ final class ServerNode {
         group = nodeLoops.group
         loops = nodeLoops.set
         memoryMonitor = MemoryMonitor(memory, pages: pages, status: status, logger: logger)
+        records = ClusterRecords(pages)
         backups = try Backups(
-            configuration: configuration, identity: identity, store: opened, disk: disk,
+            configuration: configuration, identity: identity, store: opened, records: records,
+            disk: disk,
             inbox: inbox, clocks: clocks, metrics: metrics, logger: logger)
         let checkpoints = Self.checkpoints(configuration, settings, opened, inbox, backups, logger)
         checkpointer = Checkpointer(checkpoints)
@@ -176,7 +180,7 @@ final class ServerNode {
         _ sink: LogSink, _ client: BootstrapClient, in directory: DataDirectory
     ) {
         caKeeper = CAKeeper(
-            configuration: configuration, pages: pages, inbox: inbox, client: client,
+            configuration: configuration, records: records, inbox: inbox, client: client,
             metrics: metrics.certificates, logger: logger)
         backups.ca = caKeeper
         configKeeper = ConfigKeeper(
@@ -242,10 +246,7 @@ final class ServerNode {
             memoryMonitor.start()
             observer.restartChecker.start()
             observer.startEvents()
-            configKeeper?.start()
-            standby?.start()
-            statefulSet?.start()
-            caKeeper?.start()
+            startFollowers()
         case .confirm:
             initialMemberCheck?.start(
                 confirmed: { [inbox] in inbox.add(.bootstrapConfirmed) },
@@ -259,6 +260,22 @@ final class ServerNode {
                 logger.critical("\(configuration.explain(error))")
                 ended(.failed)
             }
+        }
+    }
+
+    /// Starts the jobs that follow the replicated state.
+    private func startFollowers() {
+        configKeeper?.start()
+        standby?.start()
+        statefulSet?.start()
+        caKeeper?.start()
+        clockCheck.start(of: identity.member, pages: pages, inbox: inbox, clocks: clocks)
+        records.start(publishedOn: peerGroup.next()) {
+            [configKeeper, caKeeper, backups, standby] state in
+            configKeeper?.worker.wake()
+            caKeeper?.worker.wake()
+            backups.follow(state.archive)
+            if state.isReadOnly { standby?.resume() }
         }
     }
 
@@ -314,6 +331,8 @@ final class ServerNode {
             // A failed member cannot transfer leadership; closing its connections makes peers elect a leader at once.
             if status.raft.hasFailed { peers.stop() }
             initialMemberCheck?.stop()
+            records.stop()
+            clockCheck.stop()
             configKeeper?.stop()
             backups.stopSchedule()
             statefulSet?.stop()

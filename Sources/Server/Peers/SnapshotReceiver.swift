@@ -30,7 +30,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     private let logger: Logger
     private let notify: @Sendable (ReplicaNotification) -> Void
     private let ended: @Sendable (_ isComplete: Bool, StorageError?) -> Void
-    private let stopping = StopSignal()
+    private let worker = Worker("snapshot fetch")
     private let monitor = Monitor()
     private let changed = MonitorCondition()
     private var waiting = Deque<(kind: PeerFrame, bytes: [UInt8])>()
@@ -38,13 +38,12 @@ final class SnapshotReceiver: @unchecked Sendable {
     private var isPaused = false
     private var isClosed = false
     private var connection: PeerConnection?
-    private var thread: SystemThread?
 
     private static let waitingBytesMax = 8 << 20
     /// How often to check whether a running checkpoint has finished.
     private static let pollNanoseconds: UInt64 = 10_000_000
     /// How often to check whether the staged pages have become obsolete.
-    private static let leftoverPollNanoseconds: UInt64 = 1_000_000_000
+    private static let leftoverPollMilliseconds: UInt64 = 1000
     /// How often a transfer saves and logs its progress.
     private static let progressNanoseconds: UInt64 = 5_000_000_000
     /// The time limit for finding more corrupt pages, so that a failing disk cannot block the repair of known ones.
@@ -78,7 +77,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         urls: [PeerURL], reaching index: LogIndex, over network: PeerNetwork,
         after previous: SnapshotReceiver?
     ) {
-        thread = SystemThread { [self] in
+        worker.start { [self] in
             previous?.stop()
             previous?.join()
             let startedAt = MonotonicClock.nanoseconds
@@ -108,7 +107,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     /// Deletes the staged pages of an interrupted transfer once they are obsolete, unless this receiver is stopped
     /// first.
     private func discardLeftovers() {
-        while stopping.pause(until: MonotonicClock.nanoseconds + Self.leftoverPollNanoseconds) {
+        while worker.wait(milliseconds: Self.leftoverPollMilliseconds) {
             do throws(StorageError) {
                 let isGone = try SnapshotStaging.discard(
                     supersededBy: pages.checkpointState.index, disk: disk, directory: directory)
@@ -285,7 +284,7 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     /// Cancels the transfer, and any wait to discard its staged pages.
     func stop() {
-        stopping.trigger()
+        worker.cancel()
         monitor.lock()
         isClosed = true
         changed.signal()
@@ -301,5 +300,5 @@ final class SnapshotReceiver: @unchecked Sendable {
         open?.close()
     }
 
-    func join() { thread?.join() }
+    func join() { worker.join() }
 }

@@ -25,7 +25,7 @@ final class SnapshotSender: @unchecked Sendable {
     private var request: SnapshotFetchRequest?
     private var isDrained = false
     private var isStopping = false
-    private var thread: SystemThread?
+    private let worker = Worker("snapshot send")
     /// The earliest monotonic time for the next chunk, in nanoseconds; used only by the sender thread.
     private var due: UInt64 = 0
 
@@ -46,7 +46,7 @@ final class SnapshotSender: @unchecked Sendable {
     }
 
     func start() {
-        thread = SystemThread { [self] in
+        worker.start { [self] in
             let startedAt = MonotonicClock.nanoseconds
             var isComplete = false
             counts.snapshotsSent.began()
@@ -73,7 +73,7 @@ final class SnapshotSender: @unchecked Sendable {
         return true
     }
 
-    func join() { thread?.join() }
+    func join() { worker.join() }
 
     private var memberText: String { connection.member.idText }
 

@@ -227,20 +227,17 @@ private final class StopSignals: @unchecked Sendable {
     func stoppable<Result>(
         by stop: @escaping @Sendable () -> Void, _ work: () throws(NodeError) -> Result
     ) throws(NodeError) -> Result {
-        let finished = StopSignal()
-        let watcher = SystemThread { [self] in
-            while finished.pause(until: MonotonicClock.nanoseconds + Self.pollNanoseconds) {
+        let watcher = Worker("signal watcher")
+        watcher.start { [self] in
+            while watcher.wait(milliseconds: Self.pollMilliseconds) {
                 if consumeStopSignal() { stop() }
             }
         }
-        defer {
-            finished.trigger()
-            watcher.join()
-        }
+        defer { watcher.stop() }
         return try work()
     }
 
-    private static let pollNanoseconds: UInt64 = 50_000_000
+    private static let pollMilliseconds: UInt64 = 50
 
     /// Consumes a pending stop signal, if there is one; other signals stay pending.
     private func consumeStopSignal() -> Bool {

@@ -20,8 +20,8 @@ final class SourceChannel: SourceConnection, GRPCChannelObserver, Sendable {
     }
 
     // The loops start with their first use and are never stopped, because a DNS lookup may outlast its node.
-    static let relayLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
-    static let followerLoop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+    static let relayLoop = MultiThreadedEventLoopGroup.named("forwarding loop").next()
+    static let followerLoop = MultiThreadedEventLoopGroup.named("standby loop").next()
 
     /// The size of the responses that may wait for `receive` before the connection is no longer read.
     private static let inboxBytesMax = 2 << 20

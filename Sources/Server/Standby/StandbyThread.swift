@@ -13,9 +13,9 @@ internal import Standby
 internal import Storage
 internal import Synchronization
 
-/// Runs on every member, because a member without the flags must still report that its cluster is a standby.
+/// Also runs on a member without the flags once its cluster is a standby, which that member must still report.
 final class StandbyThread: StandbyHost, @unchecked Sendable {
-    // @unchecked Sendable: `monitor` guards the vars after it; `thread` is the owner's, the rest the thread's.
+    // @unchecked Sendable: `monitor` guards the vars after it; the others belong to the thread.
     private let configuration: Configuration
     private let identity: Identity
     private var options: StandbyOptions
@@ -27,11 +27,9 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private let logger: Logger
     private let failures: RateLimitedWarning
     private let reader: LoopStore
-    private let stopping = StopSignal()
-    private let ended = StopSignal()
+    private let worker = Worker("standby")
     /// Nil unless the member is configured as a standby.
     let relay: RelayLoop?
-    private var thread: SystemThread?
     private var follower: SourceFollower?
     private var scout: SourceScout?
     private var record: StandbyRecord?
@@ -44,7 +42,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private var hasNews = false
 
     private static let pollMilliseconds: UInt64 = 100
-    private static let ordinaryPollMilliseconds: UInt64 = 1000
+    private static let stopMilliseconds: UInt64 = 1000
 
     init(
         configuration: Configuration, identity: Identity, pages: PageStore, directory: String,
@@ -76,22 +74,24 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     func start() {
         relay?.start(as: identity, pages: pages)
-        thread = SystemThread { [self] in
-            while stopping.pause(until: step() * 1_000_000 + MonotonicClock.nanoseconds) {}
+        if configuration.standby.isOn { resume() }
+    }
+
+    /// Starts or wakes the thread, because the cluster is read-only.
+    func resume() {
+        worker.start { [self] in
+            while worker.wait(milliseconds: step()) {}
             follower = nil
             scout = nil
-            ended.trigger()
         }
+        if !configuration.standby.isOn { worker.wake() }
     }
 
     /// Abandons the thread if it is blocked, as in a DNS lookup.
     func stop() {
-        stopping.trigger()
+        worker.cancel()
         relay?.stop()
-        guard let thread = thread.take(),
-            !ended.pause(until: MonotonicClock.nanoseconds + 1_000_000_000)
-        else { return }
-        thread.join()
+        worker.join(withinMilliseconds: Self.stopMilliseconds)
     }
 
     /// The term in which this member leads and has applied all earlier entries.
@@ -104,12 +104,11 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     /// Returns the pause before the next step, in milliseconds.
     private func step() -> UInt64 {
+        // The first step always reads the record, because the status may not show it yet.
         guard
             configuration.standby.isOn || inbox.status.published.access != .readWrite
-                || record?.phase.isReadOnly == true
-        else {
-            return Self.ordinaryPollMilliseconds
-        }
+                || record?.phase.isReadOnly != false
+        else { return .max }
         let term = leadingTerm
         let quota = inbox.status.settings.quotaBytes(or: configuration.quotaBackendBytes)
         if term != follower?.term || quota != options.quotaBytes {
@@ -209,7 +208,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     var now: Tick { MonotonicClock.now }
     var second: Int64 { WallClock.secondsSince1970 }
-    var isStopping: Bool { stopping.isTriggered || leadingTerm != follower?.term }
+    var isStopping: Bool { worker.stopping.isTriggered || leadingTerm != follower?.term }
 
     func wait(milliseconds: UInt64) {
         // A long wait must not hide a forced promotion from the metrics.

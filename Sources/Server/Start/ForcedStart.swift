@@ -20,8 +20,7 @@ final class ForcedStart: Sendable {
     private let advertisedURLs: [EndpointURL]
     private let pollsMin: Int
     private let logger: Logger
-    private let stopping = StopSignal()
-    private let thread = Mutex<SystemThread?>(nil)
+    private let worker = Worker("forced start")
 
     private static let pollMilliseconds = 100
     /// The number of leaderless polls before giving up: 30 s, or 30 election timeouts if that is longer.
@@ -69,12 +68,10 @@ final class ForcedStart: Sendable {
         let pages = node.pages
         let ownID = node.identity.member
         let peers = node.metrics.peers
-        let waiting = SystemThread { [self] in
+        worker.start { [self] in
             var polls = 0
             var hasWarned = false
-            while stopping.pause(
-                until: MonotonicClock.nanoseconds + UInt64(Self.pollMilliseconds) * 1_000_000)
-            {
+            while worker.wait(milliseconds: UInt64(Self.pollMilliseconds)) {
                 guard status.raft.hasNeverHadLeader else {
                     if markFlagApplied() { return }
                     continue
@@ -91,24 +88,23 @@ final class ForcedStart: Sendable {
                 if status.handshake.isURLUnconfirmed, !mayBeListed(as: ownID, in: members) {
                     // Peers never dial this process's address, so even a reachable majority may never give it a leader.
                     if polls == Self.pollsPerAttempt { warnOfCopy() }
-                    if polls >= pollsMin, !stopping.isTriggered { return ended(.leaderless) }
+                    if polls >= pollsMin, !worker.stopping.isTriggered { return ended(.leaderless) }
                 } else if let reached = reachableMajority(members, ownID, peers) {
                     // A reachable majority may still elect a leader, so restart the count.
                     if !hasWarned, !reached.isEmpty { warnOfMajority(reached) }
                     polls = 0
                     hasWarned = true
-                } else if polls >= pollsMin, !stopping.isTriggered {
+                } else if polls >= pollsMin, !worker.stopping.isTriggered {
                     return ended(.leaderless)
                 }
             }
         }
-        thread.withLock { $0 = waiting }
     }
 
     /// Stops waiting; `isLast` means that the process is exiting, so a pending connection attempt is not awaited.
     func stop(isLast: Bool) {
-        stopping.trigger()
-        if !isLast { thread.withLock { $0 }?.join() }
+        worker.cancel()
+        if !isLast { worker.join() }
     }
 
     private func warnOfCopy() {
@@ -163,7 +159,7 @@ final class ForcedStart: Sendable {
         let voters = members.filter { $0.role == .voter }
         let reached = voters.filter { $0.member != ownID }.compactMap { row in
             row.peerURLs.first { text in
-                guard !stopping.isTriggered, let url = EndpointURL(valid: text) else {
+                guard !worker.stopping.isTriggered, let url = EndpointURL(valid: text) else {
                     return false
                 }
                 return peers.counts(of: row.member).isActive.value > 0

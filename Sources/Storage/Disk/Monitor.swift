@@ -29,6 +29,12 @@ package final class Monitor: @unchecked Sendable {
         let code = pthread_mutex_unlock(mutex)
         precondition(code == 0, "pthread_mutex_unlock: \(code)")
     }
+
+    package func withLock<Result>(_ body: () -> Result) -> Result {
+        lock()
+        defer { unlock() }
+        return body()
+    }
 }
 
 package final class MonitorCondition: @unchecked Sendable {

@@ -18,7 +18,7 @@ struct TrialConnection: Sendable {
     private let timeout: TimeAmount
 
     /// Keeps the handshakes off the replica's loop; it lasts as long as the process, since a check is never awaited.
-    private static let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+    private static let group = MultiThreadedEventLoopGroup.named("restart trials")
 
     /// A request for the member list, padded with an unknown field so that it fills even a jumbo frame.
     private static let request: [UInt8] = {

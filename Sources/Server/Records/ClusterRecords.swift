@@ -1,0 +1,71 @@
+// ClusterRecords.swift: the small replicated records that a member's background jobs follow.
+// Belongs here: reading them, and telling the jobs of a change. Never here: acting on them, or changing them.
+
+internal import Etcd
+internal import Machine
+internal import Member
+internal import NIOCore
+internal import Storage
+
+/// Reads the published state, for any thread but the replica's.
+final class ClusterRecords: @unchecked Sendable {
+    // @unchecked Sendable: `monitor` guards `query`.
+
+    struct State: Equatable {
+        var config = ConfigRecord.empty
+        var archive = ArchiveRecord.empty
+        /// Nil until the database has tables.
+        var ca: CARecord?
+        /// Whether the cluster is a standby, or demoted; a standby's whole record changes too often.
+        var isReadOnly = false
+        var members: [WireMember] = []
+    }
+
+    private let monitor = Monitor()
+    private let query: WatchedQuery<State>
+    private let worker = Worker("records")
+
+    /// The least time between two reads; the records share their pages with the cursors of compactions and quotas.
+    private static let gapNanoseconds: UInt64 = 50_000_000
+    private static let retryMilliseconds: UInt64 = 500
+
+    init(_ pages: PageStore) {
+        query = WatchedQuery(of: pages, empty: State()) { (connection) throws(StorageError) in
+            State(
+                config: try ConfigRecord(storedOn: connection),
+                archive: try ArchiveRecord(storedOn: connection),
+                ca: try CARecord(storedOn: connection),
+                isReadOnly: try StandbyRecord(storedOn: connection).phase.isReadOnly,
+                members: try MemberTable(connection: connection).all().map(WireMember.init))
+        }
+    }
+
+    /// Nil while the database cannot be read, which the replica reports and repairs.
+    var current: State? {
+        monitor.lock()
+        defer { monitor.unlock() }
+        do throws(StorageError) { return try query.current() } catch { return nil }
+    }
+
+    /// Calls `changed` with the present records, and then with each new state that it finds.
+    ///
+    /// - Parameter loop: the replica's, whose turn must have ended so that `SharedStatus` agrees with the records.
+    func start(publishedOn loop: any EventLoop, changed: @escaping @Sendable (State) -> Void) {
+        monitor.withLock {
+            query.onChange { [worker] in
+                if loop.inEventLoop { loop.execute(worker.wake) } else { worker.wake() }
+            }
+        }
+        worker.start { [self] in
+            var known: State?
+            repeat {
+                let state = current
+                if let state, state != known { changed(state) }
+                known = state
+                _ = worker.stopping.pause(until: MonotonicClock.nanoseconds + Self.gapNanoseconds)
+            } while worker.wait(milliseconds: known == nil ? Self.retryMilliseconds : .max)
+        }
+    }
+
+    func stop() { worker.stop() }
+}
