@@ -83,7 +83,7 @@ let package = Package(
         .target(name: "CArguments", path: "Sources/CArguments"),
         // Timers that can be postponed without a wake-up.
         .target(name: "CTimer", path: "Sources/CTimer"),
-        // Starting and confining the worker processes of SQL.
+        // Starting and confining the worker processes of SQL, and naming threads.
         .target(name: "CProcess", path: "Sources/CProcess"),
         // JSON, times and quantities as text. It imports nothing.
         .target(name: "Formatting", path: "Sources/Formatting", swiftSettings: strict),
@@ -176,10 +176,20 @@ let package = Package(
         .target(
             name: "Diagnostics", dependencies: ["Member", "Etcd", "Calls", "Formatting"],
             path: "Sources/Diagnostics", swiftSettings: strict),
+        // What both the server and the commands use to reach the host, its files and other programs.
+        .target(
+            name: "Host",
+            dependencies: [
+                "Backup", "Diagnostics", "Query", "Transport",
+                .product(name: "Logging", package: "swift-log"),
+                .product(name: "NIOCore", package: "swift-nio"),
+                .product(name: "NIOPosix", package: "swift-nio"),
+            ],
+            path: "Sources/Host", swiftSettings: strict),
         .target(
             name: "Server",
             dependencies: [
-                "Services", "Offline", "Settings", "Member", "Machine", "Raft", "Storage",
+                "Host", "Services", "Offline", "Settings", "Member", "Machine", "Raft", "Storage",
                 "Transport",
                 "Calls", "Query", "Formatting", "Diagnostics", "Standby", "Backup", "V2Store",
                 "Etcd", "CMalloc", "CProcess", "CResolver", "CTimer",
@@ -193,7 +203,7 @@ let package = Package(
         .target(
             name: "Commands",
             dependencies: [
-                "Server", "Offline", "Settings", "Member", "Machine", "Storage", "Transport",
+                "Host", "Offline", "Settings", "Member", "Machine", "Storage", "Transport",
                 "Calls", "Query", "Etcd", "Formatting", "Diagnostics", "Backup",
                 .product(name: "Logging", package: "swift-log"),
                 .product(name: "NIOCore", package: "swift-nio"),
@@ -294,7 +304,8 @@ package.targets += [
     tests(of: "Query", using: ["MemberTestSupport"]),
     tests(of: "Server", using: ["MemberTestSupport", "SettingsTestSupport"]),
     tests(of: "Services", using: ["MemberTestSupport", "Offline"]),
-    tests(of: "Settings", using: ["Commands", "MemberTestSupport", "SettingsTestSupport"]),
+    tests(
+        of: "Settings", using: ["Commands", "Server", "MemberTestSupport", "SettingsTestSupport"]),
     tests(of: "Simulation", using: ["martlet-sim"]),
     tests(of: "Standby", using: ["MemberTestSupport"]),
     tests(of: "Storage", using: ["Machine", "SimulationDisk"]),

@@ -6,12 +6,15 @@ internal import Etcd
 internal import Glibc
 internal import Machine
 internal import Offline
-internal import Server
+package import Host
 internal import Settings
 
-/// Runs the server or a command, and exits the process.
-public func runMartlet() -> Never {
-    prepareProcess()
+/// Runs a command, or has `runServer` run a member, and exits the process.
+///
+/// The server is passed in, so that the two modules compile side by side.
+package func runMartlet(
+    runServer: (any SettingsSource, _ warnings: [String], _ isCalledEtcd: Bool) -> Never
+) -> Never {
     let program = ProcessArguments.program
     var arguments = Array(ProcessArguments.all.dropFirst())
     let isK8sDqlite = K8sDqliteSettings.isRequested(by: program, arguments)
@@ -49,7 +52,7 @@ public func runMartlet() -> Never {
         }
         runServer(
             ProcessSettings(configuration, arguments: arguments, file: file), warnings,
-            isCalledEtcd: isEtcd(program))
+            isEtcd(program))
     }
 }
 

@@ -6,7 +6,7 @@ internal import Etcd
 internal import Glibc
 internal import Machine
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 
 /// The arguments and environment of a member on this machine.
@@ -62,7 +62,7 @@ struct LocalMember {
 
     private static var ofContainer: LocalMember? {
         func words(_ name: String) -> [String] {
-            ProcessStatistics.text(of: "/proc/1/\(name)").split(separator: "\0").map(String.init)
+            KernelFile.text(of: "/proc/1/\(name)").split(separator: "\0").map(String.init)
         }
         let line = words("cmdline")
         guard getpid() != 1, let program = line.first?.split(separator: "/").last,
@@ -90,7 +90,7 @@ struct LocalMember {
 
     /// Adds the variables that the packages' units set before systemd reads the environment files.
     private var withUnitDefaults: LocalMember {
-        let host = String(ProcessStatistics.text(of: "/proc/sys/kernel/hostname").trimmed)
+        let host = String(KernelFile.text(of: "/proc/sys/kernel/hostname").trimmed)
         let data = "/var/lib/\(service?.user ?? "martlet")/default"
         var member = self
         member.environment.merge(["ETCD_NAME": host, "ETCD_DATA_DIR": data]) { given, _ in given }

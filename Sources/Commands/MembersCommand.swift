@@ -8,7 +8,7 @@ internal import Machine
 internal import Member
 internal import NIOPosix
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 internal import Storage
 internal import Transport

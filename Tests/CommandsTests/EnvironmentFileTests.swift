@@ -4,7 +4,7 @@
 import Testing
 
 @testable import Commands
-@testable import Server
+@testable import Host
 
 @Suite struct EnvironmentFileTests {
     @Test func commentsQuotesAndContinuedLinesAreRead() {

@@ -10,7 +10,7 @@ import Testing
 @testable import Etcd
 @testable import Machine
 @testable import Offline
-@testable import Server
+@testable import Host
 @testable import Settings
 
 @Suite struct OfflineCommandTests {

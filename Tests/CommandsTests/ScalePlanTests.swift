@@ -5,7 +5,7 @@ import Storage
 import Testing
 
 @testable import Commands
-@testable import Server
+@testable import Host
 
 @Suite struct ScalePlanTests {
     private func plan(voters: Int, down: [UInt64], count: Int) -> ScalePlan {

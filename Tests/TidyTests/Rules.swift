@@ -167,7 +167,9 @@ enum Rules {
                         "Sources/V2Store", "Sources/Backup/Archive",
                     ])
                 case _ where module.hasPrefix("NIO"):
-                    !file.isBelow(["Sources/Transport", "Sources/Server", "Sources/Commands"])
+                    !file.isBelow([
+                        "Sources/Transport", "Sources/Host", "Sources/Server", "Sources/Commands",
+                    ])
                         || file.isBelow(deterministicFolders)
                 default: false
                 }

@@ -8,7 +8,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Storage
 
 /// `martlet backup list` and `martlet backup verify`.

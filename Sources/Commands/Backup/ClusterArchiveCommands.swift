@@ -11,7 +11,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 internal import Storage
 internal import Transport

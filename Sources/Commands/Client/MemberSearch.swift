@@ -5,7 +5,7 @@
 internal import Calls
 internal import Etcd
 internal import Machine
-internal import Server
+internal import Host
 internal import Transport
 
 enum MemberSearch {

@@ -8,7 +8,7 @@ internal import Etcd
 internal import Formatting
 internal import Machine
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 
 enum ConfigCommands {

@@ -6,7 +6,7 @@ internal import Diagnostics
 internal import Glibc
 internal import Machine
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 
 struct ProcessSettings: SettingsSource {

@@ -5,7 +5,7 @@
 internal import Diagnostics
 internal import Glibc
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 internal import Transport
 

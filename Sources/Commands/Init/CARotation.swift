@@ -9,7 +9,7 @@
 internal import Etcd
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Storage
 internal import Transport
 

@@ -6,7 +6,7 @@ internal import Formatting
 internal import Machine
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Transport
 
 enum CertCommand {

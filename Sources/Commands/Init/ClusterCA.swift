@@ -3,7 +3,7 @@
 
 internal import Machine
 internal import Offline
-internal import Server
+internal import Host
 internal import Transport
 
 struct ClusterCA {

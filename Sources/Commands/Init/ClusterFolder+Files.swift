@@ -5,7 +5,7 @@ internal import Etcd
 internal import Glibc
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Storage
 
 extension ClusterFolder {

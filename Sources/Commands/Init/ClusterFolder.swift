@@ -12,7 +12,7 @@ internal import Etcd
 internal import Glibc
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 internal import Storage
 internal import Transport

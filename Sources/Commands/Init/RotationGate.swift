@@ -5,7 +5,7 @@ internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Offline
-internal import Server
+internal import Host
 internal import Transport
 
 struct RotationGate {

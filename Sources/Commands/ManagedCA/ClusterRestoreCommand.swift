@@ -10,7 +10,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 internal import Storage
 internal import Transport
@@ -66,7 +66,7 @@ enum ClusterRestoreCommand {
         let marker = "\(host.folder.path)/\(markerName)"
         let request =
             "\(replaces) \(flags.text("from")) \(flags.text("to")) \(flags.text("timeline"))"
-        let isRepeated = InputFile.isFile(marker) && ProcessStatistics.text(of: marker) == request
+        let isRepeated = InputFile.isFile(marker) && KernelFile.text(of: marker) == request
         let isManaged = try host.isManaged()
         let hasRecord = try !host.folder.record().isEmpty
         guard isRepeated || !isManaged && !hasRecord else {

@@ -9,7 +9,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 internal import Storage
 internal import Transport
@@ -185,7 +185,7 @@ enum CreateCommand {
             lstat(path, &own) == 0,
             stat(host.state, &parent) == 0, own.st_mode & S_IFMT == S_IFDIR
         else { return false }
-        let mounts = ProcessStatistics.text(of: "/proc/self/mountinfo")
+        let mounts = KernelFile.text(of: "/proc/self/mountinfo")
         let isMounted = [path, host.dataDirectory].contains { mounts.contains(" \($0) ") }
         let isFree =
             lstat(host.dataDirectory, &target) != 0

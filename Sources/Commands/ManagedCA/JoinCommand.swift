@@ -9,7 +9,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 internal import Transport
 

@@ -8,7 +8,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 internal import Storage
 internal import Transport
@@ -94,7 +94,7 @@ struct ManagedHost {
 
     /// The member as it would start with `text` in the settings file.
     func member(with text: String) throws(CommandError) -> LocalMember {
-        let hostName = String(ProcessStatistics.text(of: "/proc/sys/kernel/hostname").trimmed)
+        let hostName = String(KernelFile.text(of: "/proc/sys/kernel/hostname").trimmed)
         var variables = ["ETCD_NAME": hostName, "ETCD_DATA_DIR": "\(state)/default"]
         if hasService, let unit = UnitProperties(Self.unit) {
             guard unit.arguments(with: [:]) == [] else {

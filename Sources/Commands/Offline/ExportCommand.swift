@@ -3,7 +3,7 @@
 
 internal import Backup
 internal import Etcd
-internal import Server
+internal import Host
 internal import Member
 internal import Offline
 internal import Storage

@@ -5,7 +5,7 @@ internal import Etcd
 internal import Formatting
 internal import Glibc
 internal import Offline
-internal import Server
+internal import Host
 
 enum QuotaCommands {
     private static let eachChild = CommandFlag(

@@ -3,7 +3,7 @@
 
 internal import Etcd
 internal import Formatting
-internal import Server
+internal import Host
 
 struct QuotaListing {
     static let columns = [

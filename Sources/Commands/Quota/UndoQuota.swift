@@ -4,7 +4,7 @@
 internal import Etcd
 internal import Formatting
 internal import Offline
-internal import Server
+internal import Host
 internal import Transport
 
 enum UndoQuota {

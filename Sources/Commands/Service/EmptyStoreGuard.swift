@@ -3,7 +3,7 @@
 // martlet.postinst leaves the unit disabled on the same evidence.
 
 internal import Glibc
-internal import Server
+internal import Host
 internal import Settings
 
 enum EmptyStoreGuard {

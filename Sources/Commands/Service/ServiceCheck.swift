@@ -5,7 +5,7 @@ internal import Diagnostics
 internal import Etcd
 internal import Glibc
 internal import NIOCore
-internal import Server
+internal import Host
 internal import Settings
 
 /// Checks a systemd service; drops root privileges, so later checks have the service's permissions.

@@ -6,7 +6,7 @@ internal import Diagnostics
 internal import Etcd
 internal import Glibc
 internal import Offline
-internal import Server
+internal import Host
 internal import Storage
 
 struct UnitCheck: Sendable {
@@ -144,7 +144,7 @@ struct UnitCheck: Sendable {
         guard access(path, R_OK) == 0 else {
             return ["\(path) \(file.st_mtim.tv_sec) \(file.st_mtim.tv_nsec)"]
         }
-        let lines = ProcessStatistics.text(of: path).replacing("\\\n", with: " ")
+        let lines = KernelFile.text(of: path).replacing("\\\n", with: " ")
             .split(whereSeparator: \.isNewline).map { String($0.trimmed) }
         let ignored = ["#", ";", "[Unit]", "[Service]", "Environment=", "EnvironmentFile="]
         return lines.filter { line in !line.isEmpty && !ignored.contains { line.hasPrefix($0) } }

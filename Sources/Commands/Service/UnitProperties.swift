@@ -4,7 +4,7 @@
 
 internal import Etcd
 internal import Glibc
-internal import Server
+internal import Host
 
 struct UnitProperties: Sendable {
     let name: String

@@ -5,7 +5,7 @@ internal import Etcd
 internal import Machine
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 
 /// Polls the usage of a cluster, and remembers its members between polls.
 struct ClusterUsage {

@@ -6,7 +6,7 @@ internal import Etcd
 internal import Glibc
 internal import Machine
 internal import Offline
-internal import Server
+internal import Host
 
 enum RelayCommands {
     /// Enough for a member to pass over one endpoint that does not respond.

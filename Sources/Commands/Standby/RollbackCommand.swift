@@ -7,7 +7,7 @@ internal import Glibc
 internal import Machine
 internal import Member
 internal import Offline
-internal import Server
+internal import Host
 
 /// `martlet rollback`.
 enum RollbackCommand {

@@ -9,7 +9,7 @@ internal import Logging
 internal import Machine
 internal import Member
 internal import NIOPosix
-internal import Server
+internal import Host
 internal import Settings
 internal import Transport
 

@@ -6,7 +6,7 @@ internal import Diagnostics
 internal import Etcd
 internal import Machine
 internal import Member
-internal import Server
+internal import Host
 internal import Transport
 
 /// One round of requests to client URLs.

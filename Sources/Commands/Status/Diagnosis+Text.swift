@@ -4,7 +4,7 @@
 internal import Diagnostics
 internal import Formatting
 internal import Member
-internal import Server
+internal import Host
 
 extension Diagnosis {
     private static let leaderChangesMax = 5

@@ -5,7 +5,7 @@
 internal import Diagnostics
 internal import Etcd
 internal import Machine
-internal import Server
+internal import Host
 internal import Transport
 
 struct EtcdReport {

@@ -6,7 +6,7 @@ internal import Etcd
 internal import Formatting
 internal import Machine
 internal import Offline
-internal import Server
+internal import Host
 internal import Settings
 internal import Storage
 

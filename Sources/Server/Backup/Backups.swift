@@ -2,6 +2,7 @@
 // Belongs here: assembly, and which member writes. Never here: making a backup, choosing the settings
 // (ConfigKeeper.swift).
 
+internal import Host
 internal import Backup
 internal import Etcd
 internal import Logging
@@ -70,10 +71,14 @@ final class Backups: @unchecked Sendable {
         self.metrics = metrics
         self.logger = logger
         self.records = records
-        if records.current?.config.backup.credentials.isEmpty != false {
-            _ = try configuration.backup.openBucket(partBytes: 0)
+        do throws(ConfigurationError) {
+            if records.current?.config.backup.credentials.isEmpty != false {
+                _ = try configuration.backup.openBucket(partBytes: 0)
+            }
+            try configuration.backup.checkKeyFile()
+        } catch {
+            throw .configuration(error)
         }
-        do { try configuration.backup.checkKeyFile() } catch { throw .configuration(error) }
     }
 
     var scheduler: BackupScheduler? { running.withLock { $0?.scheduler } }
@@ -84,7 +89,7 @@ final class Backups: @unchecked Sendable {
         running.withLock { $0?.recovery }?.state ?? RecoveryThread.State()
     }
 
-    func follow(_ plan: Plan) throws(NodeError) {
+    func follow(_ plan: Plan) throws(ConfigurationError) {
         guard running.withLock({ $0?.plan != plan }) else { return }
         replace(
             with: plan,

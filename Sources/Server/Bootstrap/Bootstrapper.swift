@@ -2,6 +2,7 @@
 // Belongs here: querying members and persisting the identity. Never here: the decision (StartDecision.swift).
 // Source: Rules.md K9, K10; Replication.md, "Membership": an id whose data was lost must not be used again.
 
+internal import Host
 internal import Calls
 internal import Etcd
 internal import Glibc
@@ -183,11 +184,6 @@ extension Configuration {
             as: own.compactMap(EndpointURL.init(valid:)),
             lookup: SystemResolver().hostLookup(retryingWith: logger)
         ).map(\.description)
-    }
-
-    /// Whether the flags ask to join a running cluster; a superseded member's flags must also name another member.
-    func joins(with store: StoreFinding) -> Bool {
-        initialClusterState == .existing && (store != .superseded || initialCluster.count > 1)
     }
 
     /// Whether to discard the identity of an initial member without data.

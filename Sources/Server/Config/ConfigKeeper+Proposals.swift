@@ -2,6 +2,7 @@
 // Belongs here: validating a request, accepting or refusing a proposal, recording a key. Never here: who may ask
 // (ConfigService.swift), when a proposal is committed (ConfigRecord+Rules.swift).
 
+internal import Host
 internal import Backup
 internal import Etcd
 internal import Machine

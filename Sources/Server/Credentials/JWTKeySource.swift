@@ -1,10 +1,11 @@
 // JWTKeySource.swift: the keys of --auth-token, reloaded when their files change.
-// Belongs here: detecting changes. Never here: reading keys (AuthSettings+Loaded.swift), tokens (Member/Auth).
+// Belongs here: detecting changes. Never here: reading keys (JWTSetting+Keys.swift), tokens (Member/Auth).
 // As with certificates (Transport/TLS/TLSContextSource.swift), the files are checked on use, at most once a second. A
 // half-written HMAC secret would parse as a valid key, so changed files are read only after they have been stable for a
 // second. If the new keys are unusable, the old keys stay in use. A writer that may pause for longer than a second must
 // replace the file by renaming.
 
+internal import Host
 internal import Logging
 internal import Member
 internal import Settings

@@ -4,6 +4,7 @@
 // No error in the file stops a member. Its modification time is renewed while the member runs, so that the next start
 // can date a crash or a power failure. Every time is `EventLog.bootTime` plus the boot clock, which never steps.
 
+internal import Host
 internal import Diagnostics
 internal import Etcd
 internal import Formatting
@@ -54,7 +55,7 @@ final class EventJournal: Sendable {
 
     /// The events in the file, and one for the time since the member last ran.
     private func resumed() -> EventLog {
-        let boot = ProcessStatistics.text(of: "/proc/sys/kernel/random/boot_id")
+        let boot = KernelFile.text(of: "/proc/sys/kernel/random/boot_id")
         var (log, last) = file.load()
         // Release 0.11.0 saves no boot time, and a container may have another boot clock than its predecessor.
         if boot.isEmpty || log.boot != boot || log.bootTime == 0

@@ -2,6 +2,7 @@
 // Belongs here: listeners. Never here: when they may open (Member/Host/ClientGate.swift), the services (LoopSet,
 // Services/API).
 
+internal import Host
 internal import Etcd
 internal import Logging
 internal import Machine
@@ -123,23 +124,6 @@ extension Configuration {
         return limits
     }
 
-    /// Validates the client TLS files, if any port uses TLS.
-    func checkClientTLS() throws(TransportError) {
-        let urls = clientListeners.map(\.url) + listenMetricsURLs
-        if urls.contains(where: \.scheme.isSecure) { try clientTLS.check() }
-    }
-
-    fileprivate var clientTLS: TLSConfiguration {
-        TLSConfiguration(
-            certificateFile: certFile, keyFile: keyFile,
-            trustedCAFile: trustedCAFile.isEmpty ? nil : trustedCAFile,
-            revocationFile: clientCRLFile.isEmpty ? nil : clientCRLFile,
-            allowedHostnames: clientAllowedHostnames,
-            requireClientCertificate: requiresClientCertificate,
-            minimumVersion: tlsMinVersion?.transportVersion ?? .tls12,
-            maximumVersion: tlsMaxVersion?.transportVersion,
-            cipherSuites: cipherSuites.map(\.openSSLName))
-    }
 }
 
 extension EndpointURL {

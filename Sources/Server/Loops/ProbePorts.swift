@@ -5,6 +5,7 @@
 // response to /livez would restart the process each time. During a restart within the process, the ports close for
 // milliseconds, which is harmless because probes retry before they kill a process.
 
+internal import Host
 internal import Logging
 internal import NIOCore
 internal import Settings

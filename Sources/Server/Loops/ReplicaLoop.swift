@@ -3,15 +3,11 @@
 // Peer connections run on the same loop, so that reading, processing and responding to a message takes a single wake-up
 // of one thread. A wake-up usually costs more than the processing.
 
-package import Etcd
-package import Machine
+internal import Host
+internal import Etcd
+internal import Machine
 internal import Member
 internal import NIOCore
-
-extension MonotonicClock {
-    /// The current time in milliseconds, the resolution that the replica uses.
-    package static var now: Tick { Tick(milliseconds: nanoseconds / 1_000_000) }
-}
 
 /// Runs the replica on an event loop until stopped.
 final class ReplicaLoop: MemberHost, @unchecked Sendable {

@@ -3,6 +3,7 @@
 // kubelet through /livez (HTTP/Endpoints.swift), or systemd through WatchdogSec= (ServiceManager.swift).
 // A hung loop is otherwise hard to notice, because its connections stay open and the last leader stays known.
 
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

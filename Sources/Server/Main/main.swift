@@ -5,4 +5,5 @@ internal import Commands
 internal import Server
 
 runQueryWorkerIfRequested()
-runMartlet()
+prepareProcess()
+runMartlet(runServer: runServer)

@@ -2,6 +2,7 @@
 // Belongs here: signing, and storing new keys. Never here: who may ask (CAService.swift).
 // The request for the leader is built from nothing, so a client can set no field that the leader trusts.
 
+internal import Host
 internal import Etcd
 internal import Machine
 internal import Member
@@ -113,13 +114,5 @@ extension CAKeeper: CASigner {
             $0.hosts = given.record.hosts
             $0.clients = given.record.clients
         }
-    }
-}
-
-extension ManagedCA {
-    /// Whether a member or an application may have this common name.
-    package static func isValid(name: String) -> Bool {
-        DomainName.isValid(name) && !name.hasPrefix("-") && name.utf8.count <= 64
-            && name.lowercased() != CARecord.administrator
     }
 }

@@ -3,6 +3,7 @@
 // (CARecord+Rules.swift), framing (JoinWire.swift).
 // It runs on the replica's event loop, so it reads no file.
 
+internal import Host
 internal import Calls
 internal import Etcd
 internal import Formatting

@@ -2,13 +2,14 @@
 // Belongs here: reading the cgroup limit and the host's memory size. Never here: dividing it (MemoryBudget.swift).
 // Source: memory.max and memory.high in the kernel's description of cgroup v2; memory.limit_in_bytes in v1.
 
+internal import Host
 internal import Settings
 internal import Member
 internal import Glibc
 
 enum MemoryLimit {
     /// The lowest limit of the process's cgroup and its ancestors; nil if there is none.
-    static let ofControlGroup = bytes(reading: ProcessStatistics.text(of:))
+    static let ofControlGroup = bytes(reading: KernelFile.text(of:))
 
     /// Half of the host's memory; the rest is left for other programs and the kernel's page cache.
     static let ofMachine =
@@ -17,7 +18,7 @@ enum MemoryLimit {
     /// How much of a file the kernel can cache now without taking memory from this process or from others.
     ///
     /// That is three quarters of the host's available memory, or of what this process leaves of its cgroup's limit.
-    static func cacheableBytes(reading text: (String) -> String = ProcessStatistics.text(of:))
+    static func cacheableBytes(reading text: (String) -> String = KernelFile.text(of:))
         -> Int
     {
         func field(_ name: String, of file: String) -> Int? {

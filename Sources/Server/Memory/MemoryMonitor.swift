@@ -2,6 +2,7 @@
 // Belongs here: the allocator's settings, and the thread that checks. Never here: the shares (MemoryBudget.swift).
 // Source: mallopt(3), proc_pid_statm(5). The accounting misses fragmentation, so the resident size is checked too.
 
+internal import Host
 internal import CMalloc
 internal import CProcess
 internal import Calls
@@ -97,7 +98,7 @@ final class MemoryMonitor: @unchecked Sendable {
 
     /// Resident anonymous memory; 0 if /proc is unavailable.
     private static func residentBytes() -> Int {
-        let fields = ProcessStatistics.text(of: "/proc/self/statm").split(separator: " ").map {
+        let fields = KernelFile.text(of: "/proc/self/statm").split(separator: " ").map {
             Int($0) ?? 0
         }
         return fields.count > 2 ? (fields[1] - fields[2]) * Int(getpagesize()) : 0

@@ -2,10 +2,11 @@
 // Belongs here: reading /proc. Never here: decisions based on the values.
 // Source: proc(5). An unreadable file yields zeros, so that a scrape never fails.
 
+internal import Host
 import Glibc
 
 /// One sample of the process's resource usage and limits.
-package struct ProcessStatistics: Equatable {
+struct ProcessStatistics: Equatable {
     var cpuSeconds = 0.0
     var residentBytes = 0.0
     var virtualBytes = 0.0
@@ -18,8 +19,10 @@ package struct ProcessStatistics: Equatable {
 
     static func read() -> ProcessStatistics {
         var statistics = ProcessStatistics()
-        statistics.parse(stat: text(of: "/proc/self/stat"), bootTime: text(of: "/proc/stat"))
-        statistics.parse(network: text(of: "/proc/self/net/dev"))
+        statistics.parse(
+            stat: KernelFile.text(of: "/proc/self/stat"),
+            bootTime: KernelFile.text(of: "/proc/stat"))
+        statistics.parse(network: KernelFile.text(of: "/proc/self/net/dev"))
         statistics.openFiles = countOpenFiles()
         statistics.maxFiles = limit(RLIMIT_NOFILE)
         statistics.maxVirtualBytes = limit(RLIMIT_AS)
@@ -52,21 +55,6 @@ package struct ProcessStatistics: Equatable {
             receivedBytes += Double(fields[0]) ?? 0
             sentBytes += Double(fields[8]) ?? 0
         }
-    }
-
-    /// Reads a kernel file, whose size is not known in advance; empty if the file is unreadable.
-    package static func text(of path: String) -> String {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { return "" }
-        defer { close(descriptor) }
-        var bytes: [UInt8] = []
-        var buffer = [UInt8](repeating: 0, count: 16 << 10)
-        while bytes.count < 1 << 20 {
-            let count = Glibc.read(descriptor, &buffer, buffer.count)
-            guard count > 0 else { break }
-            bytes += buffer[..<count]
-        }
-        return String(decoding: bytes, as: UTF8.self)
     }
 
     private static func countOpenFiles() -> Double {

@@ -1,6 +1,7 @@
 // Checkpointer.swift: the thread on which checkpoints are written.
 // Belongs here: sleeping and waking. Never here: when and how to checkpoint (CheckpointWork.swift).
 
+internal import Host
 internal import Etcd
 internal import Machine
 internal import Member

@@ -1,6 +1,7 @@
 // ServerNode+Settings.swift: derives the replica's settings from the configuration.
 // Belongs here: that mapping. Never here: flags and their checks (Settings).
 
+internal import Host
 internal import Etcd
 internal import Member
 internal import NIOCore

@@ -2,6 +2,7 @@
 // Belongs here: assembly. Never here: the behavior of any component.
 // Source: Architecture.md, "Threads".
 
+internal import Host
 internal import Calls
 internal import Etcd
 internal import Glibc

@@ -32,10 +32,3 @@ extension PeerConnection {
     /// The member at the other end; Transport knows it only as a number.
     var peer: MemberID { MemberID(member) }
 }
-
-extension PeerURL {
-    init(_ url: EndpointURL) {
-        self.init(
-            isTLS: url.scheme.isSecure, host: url.host, port: url.port, isUnix: url.scheme.isUnix)
-    }
-}

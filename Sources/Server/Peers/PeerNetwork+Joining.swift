@@ -2,6 +2,7 @@
 // Belongs here: bootstrap-channel requests that need authentication. Never here: verifying credentials
 // (JoinGate.swift), executing the requests (Executor+Joining.swift).
 
+internal import Host
 internal import Calls
 internal import Etcd
 internal import Logging

@@ -3,6 +3,7 @@
 // messages (Replica), the wire protocol (Transport/Peer).
 // Source: Replication.md, "Peer protocol": log traffic, forwarded requests and snapshots never delay each other.
 
+internal import Host
 internal import Calls
 internal import Etcd
 internal import Logging

@@ -4,6 +4,7 @@
 // Source: Replication.md, "Snapshots". The receiver pulls, so an interrupted transfer can resume from any member whose
 // state is new enough.
 
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -1,6 +1,7 @@
 // Process.swift: the life of a server's process: signals, restarts, exit statuses.
 // Belongs here: running nodes until the process ends. Never here: the node's parts (ServerNode.swift).
 
+package import Host
 internal import Etcd
 internal import Glibc
 internal import Logging

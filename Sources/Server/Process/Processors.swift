@@ -2,17 +2,18 @@
 // Belongs here: counting them. Never here: which threads they get (ServerNode.swift).
 // Source: proc(5), Cpus_allowed in /proc/self/status; cpu.max in the kernel's description of cgroup v2.
 
+internal import Host
 internal import NIOCore
 
 enum Processors {
     /// The processors allowed by taskset, CPUAffinity= and the CPU quota of a container or systemd unit; at least 1.
     static let count: Int = {
         // NIO reads only the quota of the topmost visible cgroup, so it misses that of a systemd unit's nested cgroup.
-        let groups = ProcessStatistics.text(of: "/proc/self/cgroup").split(separator: "\n")
+        let groups = KernelFile.text(of: "/proc/self/cgroup").split(separator: "\n")
         let own = groups.first { $0.hasPrefix("0::/") }?.dropFirst(3) ?? ""
         return count(
-            of: System.coreCount, status: ProcessStatistics.text(of: "/proc/self/status"),
-            quota: ProcessStatistics.text(of: "/sys/fs/cgroup\(own)/cpu.max"))
+            of: System.coreCount, status: KernelFile.text(of: "/proc/self/status"),
+            quota: KernelFile.text(of: "/sys/fs/cgroup\(own)/cpu.max"))
     }()
 
     /// The processor count that sizes thread pools; capped because a single thread executes all writes, so more threads

@@ -1,6 +1,7 @@
 // StandbyMetrics.swift: the metrics and the report of a standby.
 // Belongs here: names, help texts and the lag. Never here: when the state changes (StandbyThread.swift).
 
+internal import Host
 internal import Etcd
 internal import Machine
 internal import Member

@@ -3,6 +3,7 @@
 // Why: if packets are lost in one direction, connections fail in both. Only these sockets tell which direction it is.
 // Source: proc_net(5). An address is written as 32-bit words in the host's byte order.
 
+internal import Host
 internal import Glibc
 
 enum HalfOpenConnections {
@@ -11,7 +12,7 @@ enum HalfOpenConnections {
     /// The remote addresses of the sockets in state SYN_RECV on the given local ports.
     static func hosts(at ports: [Int]) -> [String] {
         ["/proc/net/tcp", "/proc/net/tcp6"].flatMap {
-            hosts(in: ProcessStatistics.text(of: $0), at: ports)
+            hosts(in: KernelFile.text(of: $0), at: ports)
         }
     }
 

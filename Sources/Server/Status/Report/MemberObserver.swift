@@ -2,6 +2,7 @@
 // Belongs here: sampling, and filling in the report. Never here: querying peers (ReportExchange.swift), diagnosis
 // (Diagnostics). Only `refresh` rereads files, and never on the replica's loop.
 
+internal import Host
 internal import Backup
 internal import Calls
 internal import Diagnostics

@@ -1,6 +1,7 @@
 // Supervisor+Current.swift: finds out which systemd unit or pod runs this process.
 // Belongs here: the evidence for each. Never here: advice (Supervisor.swift).
 
+internal import Host
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
@@ -13,7 +14,7 @@ extension Supervisor {
             return found
         }
         // A static pod has no service account. On the host's network, its host name is also not the pod's name.
-        let namespace = ProcessStatistics.text(of: "\(KubernetesAPI.serviceAccountPath)/namespace")
+        let namespace = KernelFile.text(of: "\(KubernetesAPI.serviceAccountPath)/namespace")
         if let pod = ServiceManager.variable("POD_NAME") ?? ServiceManager.variable("HOSTNAME"),
             !namespace.isEmpty
         {

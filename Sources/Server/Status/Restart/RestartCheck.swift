@@ -2,6 +2,7 @@
 // Belongs here: combining the checks of settings, certificates, files and connections. Never here: scheduling
 // (RestartChecker.swift). A check changes no file, and leaves the member's own connections alone.
 
+internal import Host
 internal import Calls
 internal import Diagnostics
 internal import Etcd

@@ -1,19 +1,19 @@
 // DirectoryCheck.swift: whether the next start would find, and could use, the store that this member has open.
 // Belongs here: paths, permissions and free space. Never here: the contents of pages and log entries.
 
-internal import Diagnostics
+package import Diagnostics
 internal import Formatting
 internal import Glibc
-internal import Member
+package import Member
 internal import Offline
-internal import Settings
-internal import Storage
+package import Settings
+package import Storage
 
-final class DirectoryCheck: Sendable {
-    let identity: Identity
+package final class DirectoryCheck: Sendable {
+    package let identity: Identity
     private let folder: String
     private let logFolder: String
-    let status: PublishedStatus
+    package let status: PublishedStatus
     /// Weak, so that a blocked check does not keep the files of a stopped member open.
     private weak let log: LogStore?
     /// The identities of the files that stay open, by name; another file at the same path lacks the later writes.
@@ -21,8 +21,9 @@ final class DirectoryCheck: Sendable {
 
     private static let openNames = ["db", FileName.sideFile, "db.meta"]
 
-    init(_ directory: DataDirectory, of identity: Identity, log: LogStore, status: PublishedStatus)
-    {
+    package init(
+        _ directory: DataDirectory, of identity: Identity, log: LogStore, status: PublishedStatus
+    ) {
         self.status = status
         self.identity = identity
         self.log = log
@@ -33,7 +34,7 @@ final class DirectoryCheck: Sendable {
         }
     }
 
-    func problems(_ next: Configuration) -> [RestartProblem] {
+    package func problems(_ next: Configuration) -> [RestartProblem] {
         if let error = Self.accessError(logFolder, R_OK | W_OK | X_OK) {
             return [RestartProblem(.wal, text: error)]
         }
@@ -159,7 +160,7 @@ final class DirectoryCheck: Sendable {
     }
 
     /// Why this process lacks the access `mode` to a path; nil if it has it.
-    static func accessError(_ path: String, _ mode: Int32) -> String? {
+    package static func accessError(_ path: String, _ mode: Int32) -> String? {
         access(path, mode) == 0 ? nil : errorText(path)
     }
 

@@ -8,8 +8,8 @@ package import Settings
 internal import Storage
 
 package struct PeerRequests {
-    let client: BootstrapClient
-    let gate: JoinGate
+    package let client: BootstrapClient
+    package let gate: JoinGate
 
     package init(client: BootstrapClient, gate: JoinGate) {
         self.client = client

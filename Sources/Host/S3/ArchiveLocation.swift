@@ -140,23 +140,19 @@ package struct ArchiveLocation {
 
 extension BackupSettings {
     /// The configured bucket, with credentials from the environment; nil if no bucket is configured.
-    func openBucket(partBytes: Int) throws(NodeError) -> S3Bucket? {
+    package func openBucket(partBytes: Int) throws(ConfigurationError) -> S3Bucket? {
         guard let bucket else { return nil }
-        do throws(ConfigurationError) {
-            let access = try BucketAccess(
-                bucketEnvironment ?? ProcessArguments.environment, read: ArchiveLocation.readText)
-            var opened = S3Bucket(location: bucket, access: access)
-            opened.bytesPerSecond = bytesPerSecond
-            opened.encryptionHeaders = encryptionHeaders
-            opened.partBytes = partBytes
-            return opened
-        } catch {
-            throw .configuration(error)
-        }
+        let access = try BucketAccess(
+            bucketEnvironment ?? ProcessArguments.environment, read: ArchiveLocation.readText)
+        var opened = S3Bucket(location: bucket, access: access)
+        opened.bytesPerSecond = bytesPerSecond
+        opened.encryptionHeaders = encryptionHeaders
+        opened.partBytes = partBytes
+        return opened
     }
 
     /// Checks that the key file, if there is one, can be read and has a recovery key.
-    func checkKeyFile() throws(ConfigurationError) {
+    package func checkKeyFile() throws(ConfigurationError) {
         guard !keyFile.isEmpty else { return }
         do {
             _ = try RecoveryKey.all(inFile: keyFile)
@@ -166,7 +162,7 @@ extension BackupSettings {
     }
 
     /// The archive location that the cluster reports to commands; empty without continuous backup.
-    var archiveLocation: String {
+    package var archiveLocation: String {
         guard isContinuous else { return "" }
         return bucket.map { "\($0)" } ?? InputFile.absolute(directory)
     }

@@ -2,10 +2,10 @@
 // Belongs here: the causes, and decoding a server's error response. Never here: retrying (S3Bucket.swift).
 // Source: Amazon S3 API Reference, "Error responses".
 
-internal import Storage
-internal import Transport
+package import Storage
+package import Transport
 
-enum S3Error: Error, CustomStringConvertible {
+package enum S3Error: Error, CustomStringConvertible {
     case connection(ClientError)
     case refused(S3Refusal)
     case file(DiskError)
@@ -27,7 +27,7 @@ enum S3Error: Error, CustomStringConvertible {
         return refusal.cause == .slowDown || refusal.status == 429
     }
 
-    var description: String {
+    package var description: String {
         switch self {
         case .connection(let error): "\(error)"
         case .refused(let refusal):
@@ -40,7 +40,7 @@ enum S3Error: Error, CustomStringConvertible {
 }
 
 /// A response that reports an error, or lacks the result.
-struct S3Refusal {
+package struct S3Refusal {
     /// What the server's error code means.
     enum Cause {
         case missingObject

@@ -4,7 +4,7 @@
 
 extension String {
     /// Percent-encodes every byte except ASCII letters, digits and the characters in `allowed`.
-    func percentEncoded(allowing allowed: String) -> String {
+    package func percentEncoded(allowing allowed: String) -> String {
         utf8.map { byte in
             switch byte {
             case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),

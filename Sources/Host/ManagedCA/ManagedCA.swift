@@ -39,7 +39,7 @@ package struct ManagedCA {
     }
 
     /// Loads one of a record's CAs.
-    init(_ authority: CARecord.Authority?, in folder: CAFolder) throws(CommandError) {
+    package init(_ authority: CARecord.Authority?, in folder: CAFolder) throws(CommandError) {
         guard let authority, let certificate = Certificate.all(pem: authority.pem).first else {
             throw .refused(
                 "the cluster has no CA yet: run \"martlet ca adopt DIR\" on the output of \"martlet init\""
@@ -59,7 +59,7 @@ package struct ManagedCA {
         }
     }
 
-    func sign(_ request: CertificateRequest, for subject: PublicKey) throws(CommandError)
+    package func sign(_ request: CertificateRequest, for subject: PublicKey) throws(CommandError)
         -> Certificate
     {
         try refusingOnError {
@@ -118,5 +118,13 @@ extension CAFolder {
             next = min(next, ManagedCA.renewalTime(of: certificate))
         }
         return (files, next)
+    }
+}
+
+extension ManagedCA {
+    /// Whether a member or an application may have this common name.
+    package static func isValid(name: String) -> Bool {
+        DomainName.isValid(name) && !name.hasPrefix("-") && name.utf8.count <= 64
+            && name.lowercased() != CARecord.administrator
     }
 }

@@ -4,15 +4,15 @@
 internal import Etcd
 internal import Glibc
 internal import Member
-internal import Settings
+package import Settings
 internal import Transport
 
-struct ListenerCheck {
+package struct ListenerCheck {
     private let held: [EndpointURL]
     private let wanted: [EndpointURL]
     private let mayOverlap: Bool
 
-    init(running: Configuration, next: Configuration) {
+    package init(running: Configuration, next: Configuration) {
         held = Self.urls(running)
         wanted = Self.urls(next)
         // Unchanged listeners have started together before: a single node can do without its default peer port.
@@ -24,7 +24,8 @@ struct ListenerCheck {
     }
 
     /// The errors that do not depend on which ports are in use, for a member that may be running.
-    static func errors(of settings: Configuration, skipping isSkipped: (String) -> Bool) -> [String]
+    package static func errors(of settings: Configuration, skipping isSkipped: (String) -> Bool)
+        -> [String]
     {
         let check = ListenerCheck(running: settings, next: settings)
         let optionalPort = EndpointURL(valid: "http://localhost:2380")
@@ -40,7 +41,7 @@ struct ListenerCheck {
         }
     }
 
-    var errors: [String] {
+    package var errors: [String] {
         wanted.enumerated().compactMap { index, url in
             let rival = mayOverlap ? nil : wanted[..<index].first { Self.overlap($0, url) }
             let error =
@@ -88,7 +89,7 @@ struct ListenerCheck {
     /// Counts the sockets in the state TCP_LISTEN, which the kernel's tables list with hexadecimal ports and states.
     private static func listenerCount(port: Int) -> Int {
         ["tcp", "tcp6"].flatMap {
-            ProcessStatistics.text(of: "/proc/net/\($0)").split(separator: "\n")
+            KernelFile.text(of: "/proc/net/\($0)").split(separator: "\n")
         }.count { line in
             let fields = line.split(separator: " ")
             return fields.count > 3 && Int(fields[3], radix: 16) == Int(TCP_LISTEN)
@@ -98,5 +99,5 @@ struct ListenerCheck {
 }
 
 extension EndpointURL {
-    var isWildcard: Bool { ["0.0.0.0", "::"].contains(host) }
+    package var isWildcard: Bool { ["0.0.0.0", "::"].contains(host) }
 }

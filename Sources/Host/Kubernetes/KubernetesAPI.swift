@@ -2,7 +2,7 @@
 // Belongs here: the request. Never here: what an object means (StatefulSet.swift, ServiceEndpoints.swift).
 // Source: Kubernetes, "Accessing the API from a Pod": two variables, and the files of the service account.
 
-internal import Etcd
+package import Etcd
 internal import Settings
 internal import Storage
 internal import Transport
@@ -14,8 +14,8 @@ package struct KubernetesError: Error {
 }
 
 /// The API server of the Kubernetes cluster that runs this process.
-struct KubernetesAPI {
-    static let serviceAccountPath = "/var/run/secrets/kubernetes.io/serviceaccount"
+package struct KubernetesAPI {
+    package static let serviceAccountPath = "/var/run/secrets/kubernetes.io/serviceaccount"
 
     private let target: ClientTarget
 
@@ -32,7 +32,7 @@ struct KubernetesAPI {
     /// Fetches a resource of the pod's namespace; nil if it does not exist.
     ///
     /// - Parameter permission: what the role must allow, for the error message.
-    func get(
+    package func get(
         _ resource: String, group: String, permission: String
     ) throws(KubernetesError) -> JSONValue? {
         let namespace = try Self.file("namespace")
@@ -63,7 +63,7 @@ struct KubernetesAPI {
     }
 
     /// Reads a file of the service account.
-    static func file(_ name: String) throws(KubernetesError) -> String {
+    package static func file(_ name: String) throws(KubernetesError) -> String {
         do throws(ConfigurationError) {
             let bytes = try ConfigurationFile.readBytes("\(serviceAccountPath)/\(name)")
             return String(decoding: bytes, as: UTF8.self).filter { !$0.isWhitespace }

@@ -1,5 +1,5 @@
 // Configuration+Files.swift: checks whether the certificates and keys needed at startup can be loaded.
-// Belongs here: a trial load. Never here: parsing them (Transport/TLS, AuthSettings+Loaded.swift), reloading changed
+// Belongs here: a trial load. Never here: parsing them (Transport/TLS, JWTSetting+Keys.swift), reloading changed
 // files (TLSContextSource.swift, JWTKeySource.swift).
 
 package import Settings

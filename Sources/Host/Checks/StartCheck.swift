@@ -4,7 +4,7 @@
 
 internal import Backup
 internal import Glibc
-internal import Member
+package import Member
 internal import Offline
 package import Settings
 
@@ -126,5 +126,12 @@ package struct StartCheck {
     /// Whether a path is in a directory that does not exist yet, but will at the start.
     private func isInPreparedDirectory(_ path: String) -> Bool {
         prepared.contains { path.hasPrefix("\($0)/") && !InputFile.isDirectory($0) }
+    }
+}
+
+extension Configuration {
+    /// Whether the flags ask to join a running cluster; a superseded member's flags must also name another member.
+    package func joins(with store: StoreFinding) -> Bool {
+        initialClusterState == .existing && (store != .superseded || initialCluster.count > 1)
     }
 }

@@ -16,7 +16,7 @@ package enum SystemdUnit {
             ServiceManager.variable("SYSTEMD_EXEC_PID").map { Int32($0) == getpid() }
             ?? (getppid() == 1)
         guard isMain, ServiceManager.variable("INVOCATION_ID") != nil else { return nil }
-        let groups = ProcessStatistics.text(of: "/proc/self/cgroup").split(separator: "\n")
+        let groups = KernelFile.text(of: "/proc/self/cgroup").split(separator: "\n")
         let own =
             groups.first { $0.contains(":name=systemd:") } ?? groups.first { $0.hasPrefix("0::") }
         let path = own?.split(separator: "/") ?? []

@@ -2,7 +2,7 @@
 // Belongs here: reconnecting without verification to see the certificate. Never here: sending data to such a peer.
 
 internal import Calls
-internal import Etcd
+package import Etcd
 internal import Machine
 internal import Transport
 
@@ -10,7 +10,7 @@ extension BootstrapClient {
     private static let inspectionNanoseconds: UInt64 = 500_000_000
 
     /// Describes a failed request, with the URL and the likely cause.
-    func explain(_ error: any Error, at url: EndpointURL, address: String?) -> String {
+    package func explain(_ error: any Error, at url: EndpointURL, address: String?) -> String {
         guard let error = error as? PeerError else { return "\(url): \(error)" }
         switch error {
         case .handshake(_, let reason, let fault), .untrusted(_, let reason, let fault):

@@ -1,13 +1,13 @@
 // StandbySettings+Source.swift: how a standby addresses its source.
 // Belongs here: TLS settings, and the one request over HTTP. Never here: gRPC (SourceChannel.swift).
 
-internal import Etcd
+package import Etcd
 internal import Settings
-internal import Transport
+package import Transport
 
 extension StandbySettings {
     /// Reads the quota from the metrics of a member of the source; nil if its client port serves none.
-    func quotaBytes(at url: EndpointURL) -> Int64? {
+    package func quotaBytes(at url: EndpointURL) -> Int64? {
         do throws(ClientError) {
             let text = try HTTPClient.request(target(url), "GET", "/metrics").body
             let prefix = "etcd_server_quota_backend_bytes ".utf8
@@ -21,13 +21,13 @@ extension StandbySettings {
 
     var usesTLS: Bool { endpoints.contains(where: \.scheme.isSecure) }
 
-    func target(_ url: EndpointURL) -> ClientTarget {
+    package func target(_ url: EndpointURL) -> ClientTarget {
         ClientTarget(
             host: url.host, port: url.scheme.isUnix ? nil : url.port,
             tls: url.scheme.isSecure ? tls : nil)
     }
 
-    var tls: ClientTLS {
+    package var tls: ClientTLS {
         var tls = ClientTLS()
         tls.trustedCAFile = caFile
         tls.certificateFile = certFile

@@ -10,7 +10,7 @@
 package import Etcd
 internal import Member
 package import Offline
-internal import Settings
+package import Settings
 internal import Storage
 package import Transport
 
@@ -27,7 +27,7 @@ package struct CAFolder: Sendable {
     package init(_ path: String) { self.path = path }
 
     /// Nil unless the member manages a CA.
-    init?(of configuration: Configuration) {
+    package init?(of configuration: Configuration) {
         guard !configuration.caDirectory.isEmpty else { return nil }
         self.init(configuration.caDirectory)
     }
@@ -106,7 +106,7 @@ package struct CAFolder: Sendable {
 
     // MARK: files
 
-    func bytes(_ name: String) throws(CommandError) -> [UInt8] {
+    package func bytes(_ name: String) throws(CommandError) -> [UInt8] {
         guard try refusingOnError({ try disk.exists("\(path)/\(name)") }) else { return [] }
         return try InputFile.contents(of: "\(path)/\(name)", bytesMax: Self.bytesMax)
     }
@@ -116,7 +116,7 @@ package struct CAFolder: Sendable {
     }
 
     /// Leaves a file alone that has this content already.
-    func write(_ name: String, _ content: [UInt8]) throws(CommandError) {
+    package func write(_ name: String, _ content: [UInt8]) throws(CommandError) {
         guard try bytes(name) != content else { return }
         try refusingOnError {
             try DataDirectory.make(path, disk)

@@ -4,14 +4,14 @@
 
 internal import Backup
 internal import Etcd
-internal import Machine
+package import Machine
 internal import Offline
-internal import Settings
-internal import Storage
-internal import Transport
+package import Settings
+package import Storage
+package import Transport
 
 /// A client for one prefix in a bucket, with its credentials and connections, which all copies share.
-struct S3Bucket: Sendable {
+package struct S3Bucket: Sendable {
     private let target: ClientTarget
     private let connections: HTTPConnectionPool
     private let throttle = S3Throttle()
@@ -19,15 +19,15 @@ struct S3Bucket: Sendable {
     private let root: String
     private let region: String
     private let credentials: S3Credentials
-    let location: BucketLocation
+    package let location: BucketLocation
     /// Warnings about settings that are ignored.
-    let warnings: [String]
+    package let warnings: [String]
     /// The upload rate limit; nil for unlimited.
-    var bytesPerSecond: Int64?
+    package var bytesPerSecond: Int64?
     /// Sent with each request that creates an object.
     var encryptionHeaders: [(String, String)] = []
     /// Disables retries and shortens timeouts, for callers that retry themselves.
-    var failsFast = false
+    package var failsFast = false
     /// Called before a request backs off after this error.
     var onRetry: @Sendable (S3Error) -> Void = { _ in }
 
@@ -50,14 +50,14 @@ struct S3Bucket: Sendable {
     }
 
     /// Stores an object with one request.
-    func put(_ bytes: [UInt8], as name: String, stopping: StopSignal) throws(S3Error) {
+    package func put(_ bytes: [UInt8], as name: String, stopping: StopSignal) throws(S3Error) {
         let response = try sendRequest("PUT", name, body: bytes, stopping: stopping)
         // A response without an ETag did not come from an S3 server.
         guard response.header("etag") != nil else { throw .refused(S3Refusal(response)) }
     }
 
     /// Whether the object exists with the same size as `file`; also false on errors such as denied access.
-    func has(
+    package func has(
         _ file: any DiskFile, as name: String, stopping: StopSignal
     ) throws(S3Error) -> Bool {
         let size = try wrappingErrors(in: S3Error.file, file.size)
@@ -72,7 +72,7 @@ struct S3Bucket: Sendable {
     }
 
     /// Uploads a file atomically, in parts if it is large.
-    func copy(_ file: any DiskFile, as name: String, stopping: StopSignal) throws(S3Error) {
+    package func copy(_ file: any DiskFile, as name: String, stopping: StopSignal) throws(S3Error) {
         let size = Int(try wrappingErrors(in: S3Error.file, file.size))
         guard size > partBytes else {
             return try put(try read(file, 0..<size), as: name, stopping: stopping)
@@ -160,7 +160,7 @@ struct S3Bucket: Sendable {
     ///   - name: the object's name below the prefix; nil for the bucket itself.
     ///   - result: the XML element that the response must have. A server sends status 200 before it has assembled the
     ///     parts, so a failure may leave the body without a result.
-    func sendRequest(
+    package func sendRequest(
         _ method: String, _ name: String?, _ query: [(name: String, value: String)] = [],
         body: [UInt8] = [], range: Range<Int>? = nil, expecting result: String? = nil,
         stopping: StopSignal
@@ -277,7 +277,7 @@ struct S3Bucket: Sendable {
     }
 
     /// The texts of all XML elements with this name, which must not be nested in each other.
-    static func elements(_ name: String, of document: [UInt8]) -> [String] {
+    package static func elements(_ name: String, of document: [UInt8]) -> [String] {
         let open = Array("<\(name)>".utf8)
         let close = Array("</\(name)>".utf8)
         var texts: [String] = []

@@ -8,7 +8,7 @@ package import Etcd
 internal import Machine
 internal import Storage
 internal import Synchronization
-internal import Transport
+package import Transport
 
 /// The current addresses of the pods behind one Service.
 package final class ServiceEndpoints: Sendable {
@@ -21,7 +21,7 @@ package final class ServiceEndpoints: Sendable {
     }
 
     /// Nil unless the pod's manifest names the Service, as SERVICE.NAMESPACE.svc.
-    static let current: ServiceEndpoints? = {
+    package static let current: ServiceEndpoints? = {
         guard let domain = ServiceManager.variable("MARTLET_PEER_SERVICE"),
             let api = KubernetesAPI()
         else { return nil }
@@ -39,7 +39,7 @@ package final class ServiceEndpoints: Sendable {
         }
     }()
     /// The process-wide resolver for peer connections, whose cache survives a restart of the member within the process.
-    static let peerResolver = PeerResolver(authority: { current?.addresses(of: $0) })
+    package static let peerResolver = PeerResolver(authority: { current?.addresses(of: $0) })
 
     /// Limits the rate of requests while a member is down and its peers redial it.
     private static let cacheNanoseconds: UInt64 = 250_000_000

@@ -3,11 +3,11 @@
 
 internal import Etcd
 internal import Settings
-internal import Transport
+package import Transport
 
 extension Configuration {
     /// The error's message, followed by the flags that specified its file or address.
-    func explain(_ error: TransportError) -> String {
+    package func explain(_ error: TransportError) -> String {
         let flags: [String] =
             switch error {
             case .bind(let address, _): flags(listeningAt: address)

@@ -1,12 +1,12 @@
 // BootstrapClient.swift: sends one request to another member, on a dedicated connection.
 // Belongs here: connecting and timeouts. Never here: the content of requests (Bootstrapper, InitialMemberCheck).
 
-internal import Calls
-internal import Etcd
+package import Calls
+package import Etcd
 package import Logging
-internal import Machine
-internal import Member
-internal import NIOCore
+package import Machine
+package import Member
+package import NIOCore
 package import NIOPosix
 internal import Storage
 internal import Synchronization
@@ -14,17 +14,17 @@ package import Transport
 
 /// A blocking peer client for a process that is not a member yet; must not be used on an event loop.
 package struct BootstrapClient {
-    let name: String
-    let group: MultiThreadedEventLoopGroup
-    let tls: PeerTLS?
-    let logger: Logger
+    package let name: String
+    package let group: MultiThreadedEventLoopGroup
+    package let tls: PeerTLS?
+    package let logger: Logger
     /// The log level for failed requests.
-    var failureLevel = Logger.Level.info
+    package var failureLevel = Logger.Level.info
     /// Cancels pending and future requests when triggered.
-    var stopping = StopSignal()
+    package var stopping = StopSignal()
 
     /// Called if a URL may have a listener that does not complete the peer handshake.
-    var onHandshakeFailure: @Sendable (EndpointURL) -> Void = { _ in }
+    package var onHandshakeFailure: @Sendable (EndpointURL) -> Void = { _ in }
 
     /// Longer than an election, because some requests go through the Raft log.
     var timeoutSeconds: Int64 = 5
@@ -43,7 +43,7 @@ package struct BootstrapClient {
     /// - Parameter failed: called with the URL and the reason if there is no response. Finding the reason may take
     ///   another connection, so a caller that has no use for it passes nil.
     /// - Returns: the response; nil on failure or timeout.
-    func sendRequest(
+    package func sendRequest(
         _ url: EndpointURL, at address: String? = nil, _ kind: PeerFrame, _ bytes: [UInt8],
         failed: ((String) -> Void)? = nil
     ) -> [UInt8]? {
@@ -116,14 +116,14 @@ package struct BootstrapClient {
 }
 
 /// The handler for all connection attempts of one request.
-final class BootstrapExchange: PeerHandler {
+package final class BootstrapExchange: PeerHandler {
     private struct NoResponse: Error, CustomStringConvertible {
         let description: String
     }
 
     /// The peer has accepted the connection and closed it, as one does that has no member list yet.
-    struct Closed: Error, CustomStringConvertible {
-        let description = "the connection was closed without a response"
+    package struct Closed: Error, CustomStringConvertible {
+        package let description = "the connection was closed without a response"
     }
 
     private let promise: EventLoopPromise<[UInt8]>
@@ -133,16 +133,16 @@ final class BootstrapExchange: PeerHandler {
     private let attempts = Atomic(0)
     private let handshakeCompleted = Atomic(false)
 
-    init(promise: EventLoopPromise<[UInt8]>) {
+    package init(promise: EventLoopPromise<[UInt8]>) {
         self.promise = promise
     }
 
-    var isOpen: Bool { isWaiting.load(ordering: .relaxed) }
+    package var isOpen: Bool { isWaiting.load(ordering: .relaxed) }
 
     var hasCompletedHandshake: Bool { handshakeCompleted.load(ordering: .relaxed) }
 
     /// Claims the request for a connection that completed its handshake; false if the request is taken or has failed.
-    func claim(for connection: PeerConnection) -> Bool {
+    package func claim(for connection: PeerConnection) -> Bool {
         guard isWaiting.exchange(false, ordering: .relaxed) else { return false }
         handshakeCompleted.store(true, ordering: .relaxed)
         connection.state = self
@@ -163,22 +163,31 @@ final class BootstrapExchange: PeerHandler {
 
     func timeOut() { fail(NoResponse(description: "the request timed out")) }
 
-    var peerHistory: PeerHistory { PeerHistory() }
+    package var peerHistory: PeerHistory { PeerHistory() }
 
-    func peerRemoval(of hello: PeerHello) -> String? { nil }
-    func peerAdmits(_ hello: PeerHello, showing certificate: PeerCertificate?) -> PeerAdmission {
+    package func peerRemoval(of hello: PeerHello) -> String? { nil }
+    package func peerAdmits(_ hello: PeerHello, showing certificate: PeerCertificate?)
+        -> PeerAdmission
+    {
         .refuse(.busy, "this process does not accept peer connections")
     }
-    func peerConnected(_ connection: PeerConnection) {}
-    func peerDrained(_ connection: PeerConnection) {}
+    package func peerConnected(_ connection: PeerConnection) {}
+    package func peerDrained(_ connection: PeerConnection) {}
 
-    func peerClosed(_ connection: PeerConnection) {
+    package func peerClosed(_ connection: PeerConnection) {
         guard connection.state === self else { return }
         fail(Closed())
     }
 
-    func peerReceived(_ connection: PeerConnection, kind: UInt8, payload: ByteBuffer) {
+    package func peerReceived(_ connection: PeerConnection, kind: UInt8, payload: ByteBuffer) {
         promise.succeed(Array(payload.readableBytesView))
         connection.close()
+    }
+}
+
+extension PeerURL {
+    package init(_ url: EndpointURL) {
+        self.init(
+            isTLS: url.scheme.isSecure, host: url.host, port: url.port, isUnix: url.scheme.isUnix)
     }
 }

@@ -3,10 +3,10 @@
 // Source: sd_notify(3): one datagram to NOTIFY_SOCKET; etcd sends READY=1, and Debian's etcd unit has Type=notify.
 
 internal import Glibc
-internal import Logging
+package import Logging
 
-enum ServiceManager {
-    enum State: String {
+package enum ServiceManager {
+    package enum State: String {
         case ready = "READY=1"
         case stopping = "STOPPING=1"
         /// Must be sent every `keepaliveNanoseconds`, unless that is nil.
@@ -16,7 +16,7 @@ enum ServiceManager {
     }
 
     /// Half of systemd's watchdog timeout; nil if the watchdog is off for this process (sd_watchdog_enabled(3)).
-    static var keepaliveNanoseconds: UInt64? {
+    package static var keepaliveNanoseconds: UInt64? {
         guard let limit = variable("WATCHDOG_USEC").flatMap({ UInt64($0) }),
             (1..<UInt64.max / 1000).contains(limit)
         else { return nil }
@@ -25,7 +25,7 @@ enum ServiceManager {
     }
 
     /// Reports readiness, and logs a failure to do so, which would leave the service manager waiting.
-    static func notifyReady(_ logger: Logger) {
+    package static func notifyReady(_ logger: Logger) {
         guard let code = notify(.ready) else { return }
         logger.warning(
             """
@@ -36,7 +36,7 @@ enum ServiceManager {
 
     /// Sends a notification without blocking, if NOTIFY_SOCKET is set; returns the errno on failure.
     @discardableResult
-    static func notify(_ state: State) -> Int32? {
+    package static func notify(_ state: State) -> Int32? {
         guard let path = variable("NOTIFY_SOCKET") else { return nil }
         guard let (address, size) = address(path) else { return EINVAL }
         let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue), 0)
@@ -52,7 +52,7 @@ enum ServiceManager {
         return sent < 0 ? errno : nil
     }
 
-    static func variable(_ name: String) -> String? {
+    package static func variable(_ name: String) -> String? {
         getenv(name).map { String(cString: $0) }
     }
 

@@ -10,7 +10,7 @@ extension Configuration {
     private static let secretBytesMin = 16
     private static let secretBytesMax = 4096
 
-    var allowsAutomaticJoin: Bool {
+    package var allowsAutomaticJoin: Bool {
         !martletMembers.isEmpty || discovery.registry.isOn && discovery.registry.fallback == .join
     }
 

@@ -2,30 +2,32 @@
 // Belongs here: mapping archive files to objects. Never here: signing and sending requests (S3Bucket.swift).
 // Source: Amazon S3 API Reference, ListObjectsV2, GetObject, PutObject, DeleteObject.
 
-internal import Backup
-internal import Machine
+package import Backup
+package import Machine
 internal import Member
 internal import Query
 internal import Settings
 internal import Transport
 
 /// An archive whose files are the objects below a bucket prefix.
-final class S3Archive: ArchiveStore {
+package final class S3Archive: ArchiveStore {
     private let bucket: S3Bucket
     private let root: String
     private let stopping: StopSignal
     private var prefetched: ArchivePrefetch?
 
     /// - Parameter root: the archive's path below the bucket prefix; either empty or ending with a slash.
-    init(_ bucket: S3Bucket, root: String, stopping: StopSignal = StopSignal()) {
+    package init(_ bucket: S3Bucket, root: String, stopping: StopSignal = StopSignal()) {
         self.bucket = bucket
         self.root = root
         self.stopping = stopping
     }
 
-    var location: String { "\(bucket.location)\(root)" }
+    package var location: String { "\(bucket.location)\(root)" }
 
-    func list(_ folder: String, after: String, before: String?) throws(ArchiveError) -> [String] {
+    package func list(_ folder: String, after: String, before: String?) throws(ArchiveError)
+        -> [String]
+    {
         let prefix = bucket.location.prefix + root + folder
         var names: [String] = []
         var position = after.isEmpty ? [] : [("start-after", prefix + after)]
@@ -57,7 +59,7 @@ final class S3Archive: ArchiveStore {
         }
     }
 
-    func prefetch(_ files: [UpcomingFile]) {
+    package func prefetch(_ files: [UpcomingFile]) {
         prefetched?.cancel()
         prefetched = ArchivePrefetch(files, threads: S3Throttle.Window.sizeMax) {
             [bucket, root] (path, stopping) throws(ArchiveError) in
@@ -65,22 +67,22 @@ final class S3Archive: ArchiveStore {
         }
     }
 
-    func read(_ path: String) throws(ArchiveError) -> [UInt8] {
+    package func read(_ path: String) throws(ArchiveError) -> [UInt8] {
         if let bytes = try prefetched?.take(path) { return bytes }
         return try withArchiveErrors(path) { () throws(S3Error) in
             try bucket.sendRequest("GET", root + path, stopping: stopping).body
         }
     }
 
-    func createFolder(_ path: String) {}
+    package func createFolder(_ path: String) {}
 
-    func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError) {
+    package func write(_ path: String, _ bytes: [UInt8]) throws(ArchiveError) {
         try withArchiveErrors(path) { () throws(S3Error) in
             try bucket.put(bytes, as: root + path, stopping: stopping)
         }
     }
 
-    func remove(_ path: String) throws(ArchiveError) {
+    package func remove(_ path: String) throws(ArchiveError) {
         guard !path.hasSuffix("/") else { return }
         do throws(ArchiveError) {
             _ = try withArchiveErrors(path) { () throws(S3Error) in

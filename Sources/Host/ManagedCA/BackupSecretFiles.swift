@@ -48,7 +48,7 @@ extension CAFolder {
     }
 
     /// The IDs of all stored credentials.
-    func storedCredentials() throws(CommandError) -> [String] {
+    package func storedCredentials() throws(CommandError) -> [String] {
         let ids = try refusingOnError { try PosixDisk().list(path) }
             .filter { $0.hasPrefix(Self.credentialsPrefix) }
             .map { String($0.dropFirst(Self.credentialsPrefix.count)) }
@@ -56,7 +56,7 @@ extension CAFolder {
             .flatMap { $0 }
     }
 
-    func removeCredentials(_ id: String) throws(CommandError) {
+    package func removeCredentials(_ id: String) throws(CommandError) {
         try refusingOnError { try PosixDisk().remove("\(path)/\(Self.credentialsPrefix)\(id)") }
     }
 }

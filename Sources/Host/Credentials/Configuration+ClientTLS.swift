@@ -1,0 +1,26 @@
+// Configuration+ClientTLS.swift: the TLS settings of the client ports.
+// Belongs here: building and checking them. Never here: opening the ports (ClientPorts.swift).
+
+internal import Etcd
+internal import Settings
+package import Transport
+
+extension Configuration {
+    /// Validates the client TLS files, if any port uses TLS.
+    package func checkClientTLS() throws(TransportError) {
+        let urls = clientListeners.map(\.url) + listenMetricsURLs
+        if urls.contains(where: \.scheme.isSecure) { try clientTLS.check() }
+    }
+
+    package var clientTLS: TLSConfiguration {
+        TLSConfiguration(
+            certificateFile: certFile, keyFile: keyFile,
+            trustedCAFile: trustedCAFile.isEmpty ? nil : trustedCAFile,
+            revocationFile: clientCRLFile.isEmpty ? nil : clientCRLFile,
+            allowedHostnames: clientAllowedHostnames,
+            requireClientCertificate: requiresClientCertificate,
+            minimumVersion: tlsMinVersion?.transportVersion ?? .tls12,
+            maximumVersion: tlsMaxVersion?.transportVersion,
+            cipherSuites: cipherSuites.map(\.openSSLName))
+    }
+}
