@@ -250,7 +250,7 @@ extension Configuration {
                 flag.value.placeholder == FlagValue.urlsPlaceholder && given.text(flag).isEmpty
             let text = isLeftEmpty ? flag.defaultText : given.text(flag)
             let label = given.setting(flag.name)?.label ?? "--\(flag.name)"
-            if text == flag.defaultText, text.contains("${") { continue }
+            if text == flag.defaultText, text.utf8.starts(with: "${".utf8) { continue }
             do {
                 try flag.value.apply(text, &self)
             } catch {

@@ -84,7 +84,7 @@ final class MemberTracker: ReplicaPart {
     var clusterView: ClusterView {
         var view = ClusterView(lastIndex: node.durable)
         for row in published.rows where row.member != node.id {
-            let progress = node.progress(of: row.member)
+            let progress = node.role == .leader ? node.progress(of: row.member) : nil
             view.peers.append(
                 ClusterView.Peer(
                     id: row.member,

@@ -108,7 +108,7 @@ extension Replica {
         // A sole voter has no heartbeats that would wake it later.
         status.raft.leadsAsSoleVoter || saver.saves.holdsMessages || hasDeferredEntryReads
             || saver.saves.isFull
-            || node.awaitsSave
+            || raft.awaitsSave
     }
 
     /// Whether followers wait for entries that must first be read from disk.

@@ -96,7 +96,16 @@ final class RaftDriver: ReplicaPart {
     }
 
     /// When the next tick that has an effect is due.
-    var nextTick: Tick { ticks.due(after: node.ticksUntilDue) }
+    var nextTick: Tick { ticks.due(after: ticksUntilDue) }
+
+    var awaitsSave: Bool { withoutCopy { $0.awaitsSave } }
+
+    private var ticksUntilDue: Int { withoutCopy { $0.ticksUntilDue } }
+
+    /// For the calls into Raft that every turn makes; the compiler copies the node for a call that only reads it.
+    private func withoutCopy<Value>(_ read: (inout RaftNode) -> Value) -> Value {
+        read(&context.node)
+    }
 
     /// A single node's ticks have no effect; skipping them lets an idle member sleep.
     private var needsTicks: Bool { !leadsAlone && !awaitsBootstrapQuorum }
@@ -104,7 +113,8 @@ final class RaftDriver: ReplicaPart {
     /// Processes the overdue ticks before the first one that would fire a timer.
     func skipIdleTicks(until now: Tick) {
         guard ticks.isDue(now: now), needsTicks else { return }
-        context.node.skip(ticks: ticks.skip(before: node.ticksUntilDue, now: now))
+        let idle = ticks.skip(before: ticksUntilDue, now: now)
+        context.node.skip(ticks: idle)
     }
 
     /// Runs the ticks that are due, and passes the effects of each to `perform`.

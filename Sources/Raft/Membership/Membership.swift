@@ -34,7 +34,10 @@ public struct Membership: Equatable, Sendable {
     public var isJoint: Bool { !outgoing.isEmpty }
 
     /// All members, in ascending order and without duplicates.
-    public var members: [MemberID] { Membership.ascending(voters + outgoing + learners) }
+    public var members: [MemberID] {
+        let hasOnlyVoters = outgoing.isEmpty && learners.isEmpty
+        return Membership.ascending(hasOnlyVoters ? voters : voters + outgoing + learners)
+    }
 
     /// Whether a member is a voter, in either half of a joint configuration.
     public func isVoter(_ member: MemberID) -> Bool {
@@ -47,6 +50,9 @@ public struct Membership: Equatable, Sendable {
     }
 
     static func ascending(_ members: [MemberID]) -> [MemberID] {
+        if members.indices.dropFirst().allSatisfy({ members[$0 - 1] < members[$0] }) {
+            return members
+        }
         var result: [MemberID] = []
         for member in members.sorted() where result.last != member { result.append(member) }
         return result

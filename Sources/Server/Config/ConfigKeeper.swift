@@ -46,6 +46,7 @@ final class ConfigKeeper: @unchecked Sendable {
     private static let startMilliseconds: UInt64 = 500
     /// How often a key file is read again, and a failure retried.
     private static let checkMilliseconds: UInt64 = 5000
+    private static let idleCheckMilliseconds: UInt64 = 60_000
     /// Longer than a request takes from storing its credentials to naming them in the record.
     private static let sweepMilliseconds: UInt64 = 60_000
 
@@ -91,12 +92,18 @@ final class ConfigKeeper: @unchecked Sendable {
                 )
             }
             handleProposals(state)
-            let isWaiting = state.config.proposal.id != 0 || state.config.timeline == 0
-            let next = MonotonicClock.now.advanced(
-                milliseconds: isWaiting ? 1000 : Self.checkMilliseconds)
+            let next = MonotonicClock.now.advanced(milliseconds: pause(after: state.config))
             nextCheck = isDue ? next : min(nextCheck, next)
         }
         return nextCheck.since(MonotonicClock.now)
+    }
+
+    /// The milliseconds until the next check, unless the records change.
+    private func pause(after record: ConfigRecord) -> UInt64 {
+        guard record.proposal.id == 0, record.timeline != 0, inbox.status.replica.incarnation != 0
+        else { return 1000 }
+        let readsFiles = ca != nil || !flags.backup.keyFile.isEmpty
+        return readsFiles || !failure.isEmpty ? Self.checkMilliseconds : Self.idleCheckMilliseconds
     }
 
     // MARK: following the record

@@ -98,9 +98,9 @@ final class MemoryMonitor: @unchecked Sendable {
 
     /// Resident anonymous memory; 0 if /proc is unavailable.
     private static func residentBytes() -> Int {
-        let fields = KernelFile.text(of: "/proc/self/statm").split(separator: " ").map {
-            Int($0) ?? 0
-        }
-        return fields.count > 2 ? (fields[1] - fields[2]) * Int(getpagesize()) : 0
+        let fields = KernelFile.text(of: "/proc/self/statm").utf8.split(
+            separator: UInt8(ascii: " "), maxSplits: 3)
+        let pages = fields.prefix(3).map { Int(String(decoding: $0, as: UTF8.self)) ?? 0 }
+        return pages.count > 2 ? (pages[1] - pages[2]) * Int(getpagesize()) : 0
     }
 }

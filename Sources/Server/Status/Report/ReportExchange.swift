@@ -122,10 +122,11 @@ extension PeerNetwork {
             report.sendsReports = link.log.connection?.version ?? 0 >= PeerFrame.logTakesReports
             report.roundTripMicroseconds = Int64(clamping: link.probe.recentRoundTrip / 1000)
             report.clockLeadMilliseconds = link.probe.clockLead / 1_000_000
-            let listed = link.urls.first.flatMap(EndpointURL.init(valid:))?.host
             let history = reports.histories[link.member]
             history?.add(to: &report, now: MonotonicClock.now.milliseconds)
-            return (report, history?.address ?? listed ?? "")
+            let address =
+                history?.address ?? link.urls.first.flatMap(EndpointURL.init(valid:))?.host
+            return (report, address ?? "")
         }
         reports.observer?.note(view)
     }

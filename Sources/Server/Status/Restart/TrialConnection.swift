@@ -24,7 +24,8 @@ struct TrialConnection: Sendable {
     /// A request for the member list, padded with an unknown field so that it fills even a jumbo frame.
     private static let request: [UInt8] = {
         var writer = ProtoWriter()
-        var padding = String(repeating: " ", count: 10_000)
+        var padding = String(
+            decoding: repeatElement(UInt8(ascii: " "), count: 10_000), as: UTF8.self)
         writer.field(1000, &padding)
         return writer.take()
     }()
