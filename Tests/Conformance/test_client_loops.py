@@ -21,7 +21,7 @@ def loop_threads(loops: int, memory: str) -> int:
         server.loops = loops
         server.start()
         names = Path(f"/proc/{server.pid}/task").glob("*/comm")
-        return sum(name.read_text().startswith("NIO-ELT-1-") for name in names)
+        return sum(name.read_text() == "client loop\n" for name in names)
 
 
 def test_the_setting_applies_as_far_as_memory_allows() -> None:

@@ -80,7 +80,7 @@ def test_a_member_without_a_quorum_serves_only_probes_and_operators(tmp_path, re
 def replica_thread_stopped(member):
     seize, interrupt, detach, any_thread = 0x4206, 0x4207, 17, 0x40000000  # From sys/ptrace.h and bits/waitflags.h.
     tasks = Path(f"/proc/{member.pid}/task").iterdir()
-    [thread] = [int(task.name) for task in tasks if (task / "comm").read_text().startswith("NIO-ELT-2-")]
+    [thread] = [int(task.name) for task in tasks if (task / "comm").read_text() == "replica\n"]
     ptrace = ctypes.CDLL(None).ptrace
     assert ptrace(seize, thread, None, None) == ptrace(interrupt, thread, None, None) == 0
     os.waitpid(thread, any_thread)
