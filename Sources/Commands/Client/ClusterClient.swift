@@ -190,6 +190,8 @@ final class ClusterClient {
             do throws(ClientError) {
                 return try attempt(method, request) as Response
             } catch .refused(let status) where status.code == .unimplemented {
+                // These are used beside an etcd, so the next endpoint may belong to another cluster.
+                if [.standby, .archive].contains(method) { break }
                 skipMember()
             } catch .refused(let status) where status.isFromOlderLeader {
                 break

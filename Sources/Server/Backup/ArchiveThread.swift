@@ -129,7 +129,8 @@ final class ArchiveThread: @unchecked Sendable {
                     """, metadata: ["archive": "\(record.location)"])
             }
             hasWarned = isLeadingWithoutArchive
-            pause = record.expectsArchive ? pollMilliseconds : .max
+            // Also once the archive is off: an abandoned predecessor may yet report that it writes.
+            pause = pollMilliseconds
         }
     }
 

@@ -43,6 +43,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private var hasNews = false
 
     private static let pollMilliseconds: UInt64 = 100
+    private static let ordinaryPollMilliseconds: UInt64 = 1000
     private static let stopMilliseconds: UInt64 = 1000
 
     init(
@@ -105,11 +106,10 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     /// Returns the pause before the next step, in milliseconds.
     private func step() -> UInt64 {
-        // The first step always reads the record, because the status may not show it yet.
         guard
             configuration.standby.isOn || inbox.status.published.access != .readWrite
-                || record?.phase.isReadOnly != false
-        else { return .max }
+                || record?.phase.isReadOnly == true
+        else { return Self.ordinaryPollMilliseconds }
         let term = leadingTerm
         let quota = inbox.status.settings.quotaBytes(or: configuration.quotaBackendBytes)
         if term != follower?.term || quota != options.quotaBytes {
