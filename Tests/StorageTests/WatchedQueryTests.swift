@@ -53,7 +53,8 @@ import Testing
         let rig = try PageRig()
         try rig.commit(Self.schema[0], Self.schema[1], "INSERT INTO small VALUES(0, x'01')")
         var runs = 0
-        let query = WatchedQuery(of: rig.store, empty: [[UInt8]]()) { (connection) throws(StorageError) in
+        let query = WatchedQuery(of: rig.store, empty: [[UInt8]]()) {
+            (connection) throws(StorageError) in
             runs += 1
             return try Self.rows(connection)
         }

@@ -1,6 +1,6 @@
 // SettingsStatus.swift: the cluster settings that a member has read from its database, for any thread.
 // Belongs here: publishing them. Never here: reading the record (ConfigKeeper.swift).
-// They follow the database with a short delay. The leader does not depend on them: its executor reads the record itself.
+// They lag behind the database briefly. The leader does not depend on them: its executor reads the record itself.
 
 package import Etcd
 internal import Synchronization

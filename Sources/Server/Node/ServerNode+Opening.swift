@@ -153,4 +153,13 @@ extension ServerNode {
             try AuthSettings(configuration: configuration, logger: logger)
         }
     }
+
+    static func peerDirectory(
+        _ stored: StoredIdentity, _ opened: OpenedStore, _ status: SharedStatus,
+        _ settings: ReplicaSettings, in directory: DataDirectory
+    ) throws(NodeError) -> PeerDirectory {
+        PeerDirectory(
+            stored, beginningWith: opened, status: status, advertising: settings.member.peerURLs,
+            migrationState: try migrationState(in: directory))
+    }
 }

@@ -430,15 +430,6 @@ final class ServerNode {
         }
     }
 
-    private static func peerDirectory(
-        _ stored: StoredIdentity, _ opened: OpenedStore, _ status: SharedStatus,
-        _ settings: ReplicaSettings, in directory: DataDirectory
-    ) throws(NodeError) -> PeerDirectory {
-        PeerDirectory(
-            stored, beginningWith: opened, status: status, advertising: settings.member.peerURLs,
-            migrationState: try migrationState(in: directory))
-    }
-
     private static func checkpoints(
         _ configuration: Configuration, _ settings: ReplicaSettings, _ store: OpenedStore,
         _ inbox: ReplicaInbox, _ backups: Backups, _ logger: Logger
