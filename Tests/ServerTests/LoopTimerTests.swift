@@ -1,6 +1,7 @@
 // LoopTimerTests.swift: a timer that is put off by what comes, as a follower's by each heartbeat.
 // Belongs here: to which moment it is set, and that it goes off. Never here: how late.
 
+@testable import Host
 import Machine
 import Member
 import NIOCore

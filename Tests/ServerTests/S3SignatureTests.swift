@@ -2,6 +2,7 @@
 // Belongs here: signatures, encoding, places in buckets. Never here: copying (test_backup_s3.py).
 // Source: AWS, "Signature Calculations for the Authorization Header: Examples".
 
+@testable import Host
 import Testing
 
 @testable import Etcd

@@ -1,6 +1,7 @@
 // S3ThrottleTests.swift: how the limit on concurrent requests follows a bucket's responses.
 // Belongs here: the arithmetic. Never here: requests (Tests/Conformance/test_bucket_connections.py).
 
+@testable import Host
 import Testing
 
 @testable import Server

@@ -1,6 +1,7 @@
 // ServiceEndpointsTests.swift: resolving a Service's names from EndpointSlices, and falling back to DNS.
 // Belongs here: responses of a fake API server. Never here: real pods (test_pod_addresses.py).
 
+@testable import Host
 import Etcd
 import Glibc
 import Synchronization

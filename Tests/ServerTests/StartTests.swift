@@ -1,6 +1,7 @@
 // StartTests.swift: what a node that can't start, or stops before it has, leaves and waits for.
 // Belongs here: whole nodes and initial members that never come to serve. Never here: decisions (BootstrapPlanTests).
 
+@testable import Host
 import Calls
 import Foundation
 import Glibc

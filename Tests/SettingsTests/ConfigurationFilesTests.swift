@@ -5,6 +5,7 @@ import Foundation
 import Testing
 import Transport
 
+@testable import Host
 @testable import Server
 @testable import SettingsTestSupport
 

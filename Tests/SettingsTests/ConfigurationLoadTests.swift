@@ -6,6 +6,7 @@ import Logging
 import Testing
 import Transport
 
+@testable import Host
 @testable import Etcd
 @testable import Member
 @testable import Server
