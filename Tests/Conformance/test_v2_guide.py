@@ -179,6 +179,16 @@ def overwrite(server: Server, times: int) -> None:
     assert answers.count(b"HTTP/1.1 20") == times
 
 
+def test_statistics(curls):
+    """Runs first: once the guide has added a member, etcd can fail to encode its rates, or lose its leader."""
+    for what in ("leader", "self", "store"):
+        of_etcd, found = [curl.run(f"/v2/stats/{what}").json for curl in curls]
+        assert {name: type(value) for name, value in found.items()} == {
+            name: type(value) for name, value in of_etcd.items()}
+    of_etcd, found = [curl.run("/version").json for curl in curls]
+    assert set(of_etcd) <= set(found)
+
+
 def test_the_guide(curls):
     for line in (KEYS + ERRORS).split("\n"):
         if line:
@@ -192,12 +202,3 @@ def test_the_guide(curls):
     for line in (ACCOUNTS + MEMBERS).split("\n"):
         if line:
             same(curls, line)
-
-
-def test_statistics(curls):
-    for what in ("leader", "self", "store"):
-        of_etcd, found = [curl.run(f"/v2/stats/{what}").json for curl in curls]
-        assert {name: type(value) for name, value in found.items()} == {
-            name: type(value) for name, value in of_etcd.items()}
-    of_etcd, found = [curl.run("/version").json for curl in curls]
-    assert set(of_etcd) <= set(found)
