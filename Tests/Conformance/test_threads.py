@@ -4,10 +4,12 @@ Belongs here: what /proc shows of them. Never here: the instructions that they u
 """
 
 import re
+import time
 from pathlib import Path
 
 import pytest
 
+from auth import ROOT_PASSWORD, guarded
 from client import Client
 from cluster import wait_until
 from migration import martlet
@@ -33,24 +35,26 @@ def threads(server):
 
 def test_threads_have_the_documented_names_and_begin_with_their_feature(tmp_path):
     documented = set(re.findall("`([^`]+)`", ARCHITECTURE.read_text().split("## Threads")[1].split("\n## ")[0]))
-    with Server([f"--martlet-backup-dir={tmp_path}"]) as server:
-        at = f"--endpoints={server.url}"
+    with guarded(f"--martlet-backup-dir={tmp_path}") as (_, server):
+        at = [f"--endpoints={server.url}", f"--user=root:{ROOT_PASSWORD}"]
         assert not {"archive", "standby", "certificates", "SQL"} & set(threads(server))
-        martlet("config", "set", "backup-continuous=true", at)
-        martlet("shell", at, stdin="SELECT 1;\n")
+        martlet("config", "set", "backup-continuous=true", *at)
+        martlet("shell", *at, stdin="SELECT 1;\n")
         wait_until(lambda: {"archive", "SQL"} <= set(threads(server)), "their threads start")
         wait_until(lambda: set(threads(server)) <= documented, "all threads have their names")
 
 
 def test_writes_do_not_wake_the_reader_of_the_records():
+    """It tries several times, because a value on the records' page changes about once per second of writes."""
     with Server() as server, Client(server.endpoint) as client:
         def sleeps():
             return int(threads(server)["records"]["voluntary_ctxt_switches"])
 
         def is_undisturbed():
             before = sleeps()
-            for number in range(300):
+            for number in range(10):
                 client.put(b"%d" % number, bytes(500))
+            time.sleep(0.1)  # Longer than the reader's gap, so that a wake-up would have been counted.
             return sleeps() == before
 
         wait_until(is_undisturbed, "a series of puts wakes nothing")
