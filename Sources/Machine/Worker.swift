@@ -66,7 +66,9 @@ package final class Worker: @unchecked Sendable {
         wake()
     }
 
-    /// Waits for the job to end; returns false if it has not in time. Its thread then ends whenever the job does.
+    /// Waits for the job to end; returns false if it has not in time.
+    ///
+    /// Its thread then ends whenever the job does.
     @discardableResult
     package func join(withinMilliseconds limit: UInt64 = .max) -> Bool {
         let (isOver, started) = monitor.withLock {

@@ -4,7 +4,9 @@
 import Foundation
 
 enum Legibility {
-    /// Refuses `(a, b) = (x, y)`. A swap can use `swap`, and a function may still return a tuple.
+    /// Refuses `(a, b) = (x, y)`.
+    ///
+    /// A swap can use `swap`, and a function may still return a tuple.
     static func oneAssignment(_ file: SourceFile) -> [String] {
         guard file.path.hasSuffix(".swift") else { return [] }
         return file.code.indices.filter { assignsTuple(file.code[$0]) }.map {
@@ -12,7 +14,9 @@ enum Legibility {
         }
     }
 
-    /// Of an initializer's parameters, at most one has no label. Public ones must keep their spelling.
+    /// Of an initializer's parameters, at most one has no label.
+    ///
+    /// Public ones must keep their spelling.
     static func labels(_ file: SourceFile) -> [String] {
         guard file.path.hasSuffix(".swift"), file.path.hasPrefix("Sources/") else { return [] }
         return file.code.indices.filter { index in

@@ -57,8 +57,9 @@ enum Rules {
         return complaints
     }
 
-    /// No function is longer than 70 lines, except an initializer without a branch or a loop. The formatter puts a
-    /// function's closing brace below its first letter.
+    /// No function is longer than 70 lines, except an initializer without a branch or a loop.
+    ///
+    /// The formatter puts a function's closing brace below its first letter.
     static func functionLength(_ file: SourceFile) -> [String] {
         guard file.path.hasSuffix(".swift") else { return [] }
         var complaints: [String] = []

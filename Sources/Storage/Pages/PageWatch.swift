@@ -22,7 +22,9 @@ final class PageWatch: Sendable {
         markChanged { isChanged || $0 != checked }
     }
 
-    /// Watches other pages. A batch may have changed a new one since it was read, so that counts as a change.
+    /// Watches other pages.
+    ///
+    /// A batch may have changed a new one since it was read, so that counts as a change.
     func watch(_ pages: [UInt32]) {
         markChanged { watched in
             defer { watched = pages }
