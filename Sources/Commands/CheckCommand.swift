@@ -5,10 +5,10 @@
 internal import Diagnostics
 internal import Formatting
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Member
 internal import Offline
-internal import Host
 internal import Settings
 internal import Transport
 

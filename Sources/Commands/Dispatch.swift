@@ -4,9 +4,9 @@
 
 internal import Etcd
 internal import Glibc
+package import Host
 internal import Machine
 internal import Offline
-package import Host
 internal import Settings
 
 /// Runs a command, or has `runServer` run a member, and exits the process.

@@ -7,9 +7,9 @@ internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Offline
-internal import Host
 internal import Settings
 internal import Transport
 

@@ -4,9 +4,9 @@
 
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Offline
-internal import Host
 internal import Settings
 
 /// The arguments and environment of a member on this machine.

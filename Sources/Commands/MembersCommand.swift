@@ -3,12 +3,12 @@
 // Executor+Joining.swift), reading the replica count (StatefulSet.swift).
 
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member
 internal import NIOPosix
 internal import Offline
-internal import Host
 internal import Settings
 internal import Storage
 internal import Transport

@@ -2,12 +2,12 @@
 // Belongs here: targets, credentials and the deadline. Never here: the commands' logic (MembersCommand.swift).
 
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member
 internal import NIOPosix
 internal import Offline
-internal import Host
 internal import Settings
 internal import Storage
 internal import Transport

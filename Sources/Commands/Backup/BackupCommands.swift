@@ -5,10 +5,10 @@ internal import Backup
 internal import Etcd
 internal import Formatting
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Member
 internal import Offline
-internal import Host
 internal import Storage
 
 /// `martlet backup list` and `martlet backup verify`.

@@ -4,8 +4,8 @@
 
 internal import Calls
 internal import Etcd
-internal import Machine
 internal import Host
+internal import Machine
 internal import Transport
 
 enum MemberSearch {

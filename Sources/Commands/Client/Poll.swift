@@ -12,12 +12,11 @@ struct Poll {
     private static let microsecondsMax: UInt32 = 250_000
 
     /// - Parameter deadline: in nanoseconds of the monotonic clock.
-    init(until deadline: UInt64 = .max) { self.deadline = deadline }
+    init(until deadline: UInt64) { self.deadline = deadline }
 
     init(seconds: UInt64) { self.init(until: MonotonicClock.nanoseconds + seconds * 1_000_000_000) }
 
     /// Sleeps before the next attempt; returns false instead if the deadline has passed.
-    @discardableResult
     mutating func pause() -> Bool {
         guard MonotonicClock.nanoseconds < deadline else { return false }
         usleep(microseconds)

@@ -6,9 +6,9 @@ internal import Backup
 internal import Diagnostics
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Machine
 internal import Offline
-internal import Host
 internal import Settings
 
 enum ConfigCommands {

@@ -4,9 +4,9 @@
 
 internal import Diagnostics
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Offline
-internal import Host
 internal import Settings
 
 struct ProcessSettings: SettingsSource {

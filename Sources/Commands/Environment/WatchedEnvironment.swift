@@ -4,8 +4,8 @@
 
 internal import Diagnostics
 internal import Glibc
-internal import Offline
 internal import Host
+internal import Offline
 internal import Settings
 internal import Transport
 

@@ -6,10 +6,10 @@ internal import Calls
 internal import Etcd
 internal import Formatting
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Member
 internal import Offline
-internal import Host
 internal import Storage
 internal import Transport
 

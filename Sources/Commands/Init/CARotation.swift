@@ -7,9 +7,9 @@
 // can be run again. ca/ca.key and ca/ca.pem always hold the signing CA and the trusted CAs, as other commands expect.
 
 internal import Etcd
+internal import Host
 internal import Member
 internal import Offline
-internal import Host
 internal import Storage
 internal import Transport
 

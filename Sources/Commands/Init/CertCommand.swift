@@ -3,10 +3,10 @@
 
 internal import Diagnostics
 internal import Formatting
+internal import Host
 internal import Machine
 internal import Member
 internal import Offline
-internal import Host
 internal import Transport
 
 enum CertCommand {

@@ -1,9 +1,9 @@
 // ClusterCA.swift: the CA of a cluster, which issues the certificates of its members and clients.
 // Belongs here: validity periods, and renewing the CA itself. Never here: folders (ClusterFolder.swift).
 
+internal import Host
 internal import Machine
 internal import Offline
-internal import Host
 internal import Transport
 
 struct ClusterCA {

@@ -3,9 +3,9 @@
 
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Member
 internal import Offline
-internal import Host
 internal import Storage
 
 extension ClusterFolder {

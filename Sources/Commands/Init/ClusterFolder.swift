@@ -10,9 +10,9 @@
 
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Member
 internal import Offline
-internal import Host
 internal import Settings
 internal import Storage
 internal import Transport

@@ -4,8 +4,8 @@
 internal import Calls
 internal import Diagnostics
 internal import Etcd
-internal import Offline
 internal import Host
+internal import Offline
 internal import Transport
 
 struct RotationGate {

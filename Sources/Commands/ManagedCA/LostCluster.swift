@@ -5,9 +5,9 @@
 internal import Backup
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Machine
 internal import Offline
-internal import Host
 internal import Settings
 internal import Transport
 

@@ -4,9 +4,9 @@
 internal import Backup
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Member
 internal import Offline
-internal import Host
 internal import Settings
 internal import Storage
 

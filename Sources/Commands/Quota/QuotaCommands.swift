@@ -4,8 +4,8 @@
 internal import Etcd
 internal import Formatting
 internal import Glibc
-internal import Offline
 internal import Host
+internal import Offline
 
 enum QuotaCommands {
     private static let eachChild = CommandFlag(

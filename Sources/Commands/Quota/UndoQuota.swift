@@ -3,8 +3,8 @@
 
 internal import Etcd
 internal import Formatting
-internal import Offline
 internal import Host
+internal import Offline
 internal import Transport
 
 enum UndoQuota {

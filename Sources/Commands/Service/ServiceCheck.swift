@@ -4,8 +4,8 @@
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
-internal import NIOCore
 internal import Host
+internal import NIOCore
 internal import Settings
 
 /// Checks a systemd service; drops root privileges, so later checks have the service's permissions.

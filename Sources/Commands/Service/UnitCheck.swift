@@ -5,8 +5,8 @@
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
-internal import Offline
 internal import Host
+internal import Offline
 internal import Storage
 
 struct UnitCheck: Sendable {

@@ -2,10 +2,10 @@
 // Belongs here: querying every member, and aggregating. Never here: display (TopCommand.swift).
 
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import Offline
-internal import Host
 
 /// Polls the usage of a cluster, and remembers its members between polls.
 struct ClusterUsage {

@@ -4,9 +4,9 @@
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Offline
-internal import Host
 
 enum RelayCommands {
     /// Enough for a member to pass over one endpoint that does not respond.

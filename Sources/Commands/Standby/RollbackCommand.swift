@@ -4,10 +4,10 @@
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Member
 internal import Offline
-internal import Host
 
 /// `martlet rollback`.
 enum RollbackCommand {

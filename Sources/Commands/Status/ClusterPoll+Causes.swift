@@ -5,11 +5,11 @@ internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member
 internal import NIOPosix
-internal import Host
 internal import Settings
 internal import Transport
 

@@ -4,9 +4,9 @@
 internal import Calls
 internal import Diagnostics
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
-internal import Host
 internal import Transport
 
 /// One round of requests to client URLs.

@@ -3,8 +3,8 @@
 
 internal import Diagnostics
 internal import Formatting
-internal import Member
 internal import Host
+internal import Member
 
 extension Diagnosis {
     private static let leaderChangesMax = 5

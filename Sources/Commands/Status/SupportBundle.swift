@@ -4,9 +4,9 @@
 internal import Diagnostics
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Machine
 internal import Offline
-internal import Host
 internal import Settings
 internal import Storage
 

@@ -1,9 +1,9 @@
 // ArchiveMetrics.swift: the metrics of the continuous backup.
 // Belongs here: names and help texts. Never here: when they change (ArchiveThread.swift), the lag (ArchiveMonitor).
 
-internal import Host
 internal import Backup
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import Raft

@@ -1,9 +1,9 @@
 // ArchiveThread.swift: the thread that writes the continuous backup, or monitors it while another member writes.
 // Belongs here: clocks, polling, retries, log lines and metrics. Never here: what is written (Backup/Archive).
 
-internal import Host
 internal import Backup
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -3,10 +3,9 @@
 // (BackupScheduler.swift).
 // Expiry is left to the bucket's lifecycle rules, so the access key needs no delete permission.
 
-internal import Host
 internal import Backup
 internal import Etcd
-internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Settings

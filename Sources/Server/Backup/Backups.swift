@@ -2,9 +2,9 @@
 // Belongs here: assembly, and which member writes. Never here: making a backup, choosing the settings
 // (ConfigKeeper.swift).
 
-internal import Host
 internal import Backup
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

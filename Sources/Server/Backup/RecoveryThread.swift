@@ -1,9 +1,9 @@
 // RecoveryThread.swift: keeps the recovery record beside the encrypted backups, and looks there for a successor.
 // Belongs here: when it is written, and what goes into it. Never here: its format (EncryptedArchive.swift).
 
-internal import Host
 internal import Backup
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

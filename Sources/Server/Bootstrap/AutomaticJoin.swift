@@ -2,8 +2,8 @@
 // Belongs here: when it sends requests, its connections and its log lines. Never here: what a response means and what
 // is persisted (ClusterSearch.swift), who may send a bootstrap request (JoinGate.swift).
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -2,8 +2,8 @@
 // Belongs here: the request and its time limit. Never here: acting on the result (InitialMemberCheck.swift).
 // Source: etcd 3.4 and 3.5 serve /version on the peer port, with a JSON field "etcdserver".
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Transport
 

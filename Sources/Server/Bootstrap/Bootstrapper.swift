@@ -2,10 +2,10 @@
 // Belongs here: querying members and persisting the identity. Never here: the decision (StartDecision.swift).
 // Source: Rules.md K9, K10; Replication.md, "Membership": an id whose data was lost must not be used again.
 
-internal import Host
 internal import Calls
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Logging
 internal import Member
 internal import Offline

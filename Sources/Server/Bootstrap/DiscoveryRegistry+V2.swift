@@ -2,8 +2,8 @@
 // Belongs here: its requests and responses. Never here: when they are sent (DiscoveryRegistry.swift).
 // Source: etcd's discovery service protocol: URL/_config/size, and one key per member below URL.
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Settings
 internal import Transport
 

@@ -4,9 +4,9 @@
 // Why: a member that lost its disk and is started with its old flags while the others are down would vote as if it had
 // never acknowledged anything, and committed entries could be lost.
 
-internal import Host
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

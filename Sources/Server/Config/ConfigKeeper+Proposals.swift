@@ -2,9 +2,9 @@
 // Belongs here: validating a request, accepting or refusing a proposal, recording a key. Never here: who may ask
 // (ConfigService.swift), when a proposal is committed (ConfigRecord+Rules.swift).
 
-internal import Host
 internal import Backup
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import Offline

@@ -3,10 +3,10 @@
 // (ConfigKeeper+Proposals.swift), running backups (Backups.swift), the record's rules (ConfigRecord+Rules.swift).
 // Invariant: a member that should encrypt and cannot writes no backup at all.
 
-internal import Host
 internal import Backup
 internal import Diagnostics
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

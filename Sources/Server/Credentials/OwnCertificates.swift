@@ -2,9 +2,9 @@
 // Belongs here: which certificates are needed, their hosts and paths. Never here: generating or parsing them
 // (Transport). Source: etcd: DATA-DIR/fixtures/client and DATA-DIR/fixtures/peer.
 
-internal import Host
 internal import Diagnostics
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Member
 internal import Settings

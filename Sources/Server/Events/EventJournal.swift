@@ -4,10 +4,10 @@
 // No error in the file stops a member. Its modification time is renewed while the member runs, so that the next start
 // can date a crash or a power failure. Every time is `EventLog.bootTime` plus the boot clock, which never steps.
 
-internal import Host
 internal import Diagnostics
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -2,10 +2,10 @@
 // Belongs here: paths, checks, texts. Never here: sockets (Transport).
 // Source: etcd's HTTP endpoints: /health, /livez, /readyz, /version, /metrics, with their query parameters.
 
-internal import Host
 internal import Calls
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

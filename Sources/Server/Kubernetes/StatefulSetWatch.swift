@@ -2,8 +2,8 @@
 // Belongs here: polling, and logging failed requests. Never here: removing members (MemberTracker+ScaleDown.swift).
 // Why: a pod on a failed host never runs its preStop hook, and a scale-up must be known before new members join.
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

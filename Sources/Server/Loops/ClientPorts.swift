@@ -2,8 +2,8 @@
 // Belongs here: listeners. Never here: when they may open (Member/Host/ClientGate.swift), the services (LoopSet,
 // Services/API).
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -1,9 +1,9 @@
 // LoopDispatcher.swift: carries the replica's messages to the event loops, one wake-up for many messages.
 // Belongs here: mailboxes. Never here: what a message means (RequestRouter).
 
-internal import Host
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import NIOCore

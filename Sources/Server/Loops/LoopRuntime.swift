@@ -1,11 +1,11 @@
 // LoopRuntime.swift: binds the services of one event loop to NIO, Transport and the replica's inbox.
 // Belongs here: adapters. Never here: behavior (RequestRouter, Endpoints, WatchHub).
 
-internal import Host
 internal import Calls
 internal import DequeModule
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Member
 internal import NIOCore

@@ -3,8 +3,8 @@
 // Peer connections run on the same loop, so that reading, processing and responding to a message takes a single wake-up
 // of one thread. A wake-up usually costs more than the processing.
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import NIOCore

@@ -2,8 +2,8 @@
 // Belongs here: the threshold and the message. Never here: execution (Replica), the metric (ReplicaMeter.swift).
 // Source: etcd's --warning-apply-duration, whose line "apply request took too long" scripts look for.
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -2,8 +2,8 @@
 // Belongs here: signing, and storing new keys. Never here: who may ask (CAService.swift).
 // The request for the leader is built from nothing, so a client can set no field that the leader trusts.
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import Offline

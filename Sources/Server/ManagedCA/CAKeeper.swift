@@ -3,9 +3,9 @@
 // clients' requests (CAKeeper+Requests.swift), hosts with a token (JoinService.swift).
 // Renewal needs neither a quorum nor another member, so it also works after the whole cluster was off.
 
-internal import Host
 internal import Diagnostics
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

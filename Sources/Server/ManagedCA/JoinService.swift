@@ -3,10 +3,10 @@
 // (CARecord+Rules.swift), framing (JoinWire.swift).
 // It runs on the replica's event loop, so it reads no file.
 
-internal import Host
 internal import Calls
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

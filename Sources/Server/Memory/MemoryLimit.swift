@@ -2,10 +2,10 @@
 // Belongs here: reading the cgroup limit and the host's memory size. Never here: dividing it (MemoryBudget.swift).
 // Source: memory.max and memory.high in the kernel's description of cgroup v2; memory.limit_in_bytes in v1.
 
-internal import Host
-internal import Settings
-internal import Member
 internal import Glibc
+internal import Host
+internal import Member
+internal import Settings
 
 enum MemoryLimit {
     /// The lowest limit of the process's cgroup and its ancestors; nil if there is none.

@@ -2,12 +2,12 @@
 // Belongs here: the allocator's settings, and the thread that checks. Never here: the shares (MemoryBudget.swift).
 // Source: mallopt(3), proc_pid_statm(5). The accounting misses fragmentation, so the resident size is checked too.
 
-internal import Host
 internal import CMalloc
 internal import CProcess
 internal import Calls
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -1,9 +1,9 @@
 // ShortageLog.swift: logs what was canceled, refused or queued for lack of memory.
 // Belongs here: limiting the rate, and recent causes. Never here: deciding any of it (MemoryAccount.swift).
 
-internal import Host
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

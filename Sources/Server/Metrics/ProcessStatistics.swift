@@ -2,8 +2,8 @@
 // Belongs here: reading /proc. Never here: decisions based on the values.
 // Source: proc(5). An unreadable file yields zeros, so that a scrape never fails.
 
-internal import Host
 import Glibc
+internal import Host
 
 /// One sample of the process's resource usage and limits.
 struct ProcessStatistics: Equatable {

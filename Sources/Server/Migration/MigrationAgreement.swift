@@ -2,9 +2,9 @@
 // Belongs here: the ports and clients for the vote, and applying its outcome. Never here: the vote
 // (MigrationVote.swift), reading the old data (EtcdMigration.swift, K8sDqliteStart.swift).
 
-internal import Host
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -1,9 +1,9 @@
 // MigrationSession.swift: exchanges votes with the other migrating members until the cluster is bootstrapped.
 // Belongs here: threads, and persisting before responding. Never here: message contents (MigrationVote.swift), files.
 
-internal import Host
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

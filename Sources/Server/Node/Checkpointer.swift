@@ -1,8 +1,8 @@
 // Checkpointer.swift: the thread on which checkpoints are written.
 // Belongs here: sleeping and waking. Never here: when and how to checkpoint (CheckpointWork.swift).
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 

@@ -1,9 +1,9 @@
 // ServerNode+Opening.swift: the files and ports that a member opens before its components are assembled.
 // Belongs here: opening them, and converting their errors. Never here: running components (ServerNode.swift).
 
-internal import Host
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Member
 internal import NIOPosix

@@ -1,8 +1,8 @@
 // ServerNode+Settings.swift: derives the replica's settings from the configuration.
 // Belongs here: that mapping. Never here: flags and their checks (Settings).
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Member
 internal import NIOCore
 internal import NIOPosix

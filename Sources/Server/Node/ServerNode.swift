@@ -2,10 +2,10 @@
 // Belongs here: assembly. Never here: the behavior of any component.
 // Source: Architecture.md, "Threads".
 
-internal import Host
 internal import Calls
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

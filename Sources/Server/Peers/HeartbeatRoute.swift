@@ -3,8 +3,8 @@
 // Why: on a slow link, an entry of some 100 KiB takes longer than the election timeout. Heartbeats queued behind it on
 // the log connection arrive too late, and a healthy leader is replaced.
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import Raft

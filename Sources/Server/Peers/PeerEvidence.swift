@@ -2,8 +2,8 @@
 // Belongs here: recording the evidence, stopping, and waiting for peers at a first start. Never here: what counts as
 // evidence (Supersession.swift, MigrationVote.swift).
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

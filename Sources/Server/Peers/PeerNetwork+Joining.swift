@@ -2,9 +2,9 @@
 // Belongs here: bootstrap-channel requests that need authentication. Never here: verifying credentials
 // (JoinGate.swift), executing the requests (Executor+Joining.swift).
 
-internal import Host
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -1,8 +1,8 @@
 // PeerNetwork+Sending.swift: encodes and sends a turn's output for one peer.
 // Belongs here: Raft messages, forwarded requests, responses. Never here: choosing the connection (PeerNetwork.swift).
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -3,9 +3,9 @@
 // messages (Replica), the wire protocol (Transport/Peer).
 // Source: Replication.md, "Peer protocol": log traffic, forwarded requests and snapshots never delay each other.
 
-internal import Host
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -1,8 +1,8 @@
 // SnapshotSender.swift: sends a snapshot, or individual pages, to another member on a dedicated thread.
 // Belongs here: rate limiting and backpressure. Never here: choosing the pages (Storage/Snapshot).
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

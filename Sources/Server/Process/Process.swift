@@ -1,9 +1,9 @@
 // Process.swift: the life of a server's process: signals, restarts, exit statuses.
 // Belongs here: running nodes until the process ends. Never here: the node's parts (ServerNode.swift).
 
-package import Host
 internal import Etcd
 internal import Glibc
+package import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -1,8 +1,8 @@
 // WorkerLauncher.swift: the query workers of one node.
 // Belongs here: creating them, logging their failures, killing all at shutdown. Never here: how many may run (Query/).
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Query

@@ -1,9 +1,9 @@
 // QuotaMetrics.swift: the metrics, report and log lines of the quota rules.
 // Belongs here: reading the usage, and remembering refusals. Never here: counting (Member/Quota), findings.
 
-internal import Host
 internal import Diagnostics
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

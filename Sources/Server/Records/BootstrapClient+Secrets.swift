@@ -1,9 +1,9 @@
 // BootstrapClient+Secrets.swift: fetches the secrets that a record names but does not hold.
 // Belongs here: asking the other members in turn. Never here: which secrets (CAKeeper.swift, ConfigKeeper.swift).
 
-internal import Host
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Member
 internal import Offline
 internal import Settings

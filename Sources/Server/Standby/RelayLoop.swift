@@ -1,9 +1,9 @@
 // RelayLoop.swift: runs the relay of a standby's member on an event loop.
 // Belongs here: when it steps, its metrics and log lines. Never here: any decision (Standby/Relay).
 
-internal import Host
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -1,8 +1,8 @@
 // StandbyMetrics.swift: the metrics and the report of a standby.
 // Belongs here: names, help texts and the lag. Never here: when the state changes (StandbyThread.swift).
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import Standby

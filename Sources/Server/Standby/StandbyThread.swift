@@ -1,10 +1,10 @@
 // StandbyThread.swift: the thread that follows the source while this member leads a standby.
 // Belongs here: clocks, waiting for the replica, and log lines. Never here: any decision (Standby).
 
-internal import Host
 internal import Backup
 internal import Calls
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

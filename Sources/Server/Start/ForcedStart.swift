@@ -3,8 +3,8 @@
 // Why it waits: etcd drops the other members at every start with the flag, so a forgotten flag splits a healthy
 // cluster.
 
-internal import Host
 internal import Etcd
+internal import Host
 internal import Logging
 internal import Machine
 internal import Member

@@ -1,8 +1,8 @@
 // StartPreparation.swift: from the settings to a locked data directory that a node can run on.
 // Belongs here: gathering the facts, and the order of the steps. Never here: the decision (Member/Start), files.
 
-internal import Host
 internal import Glibc
+internal import Host
 internal import Logging
 internal import Member
 internal import Offline

@@ -2,11 +2,11 @@
 // Belongs here: its two paths, their headers, and the series of its charts. Never here: the diagnosis
 // (Diagnostics), markup and script (the files beside it).
 
-internal import Host
 internal import DequeModule
 internal import Diagnostics
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Machine
 internal import Member
 internal import NIOCore

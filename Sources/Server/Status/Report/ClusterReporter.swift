@@ -1,9 +1,9 @@
 // ClusterReporter.swift: gets the reports of all members for the status page and for `martlet status`.
 // Belongs here: sharing a round among callers, handling a hung replica. Never here: the round (ReportExchange.swift).
 
-internal import Host
 internal import Diagnostics
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import NIOCore

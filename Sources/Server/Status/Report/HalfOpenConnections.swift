@@ -3,8 +3,8 @@
 // Why: if packets are lost in one direction, connections fail in both. Only these sockets tell which direction it is.
 // Source: proc_net(5). An address is written as 32-bit words in the host's byte order.
 
-internal import Host
 internal import Glibc
+internal import Host
 
 enum HalfOpenConnections {
     private static let synReceived: Substring = "03"

@@ -2,11 +2,11 @@
 // Belongs here: sampling, and filling in the report. Never here: querying peers (ReportExchange.swift), diagnosis
 // (Diagnostics). Only `refresh` rereads files, and never on the replica's loop.
 
-internal import Host
 internal import Backup
 internal import Calls
 internal import Diagnostics
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import Query

@@ -2,11 +2,11 @@
 // Belongs here: one round of requests, and the state of the links. Never here: when a round begins
 // (ClusterReporter.swift). Unless a client requests the status, only a few fields are sent, in reports without a round.
 
-internal import Host
 internal import Backup
 internal import Calls
 internal import Diagnostics
 internal import Etcd
+internal import Host
 internal import Machine
 internal import Member
 internal import NIOCore

@@ -2,10 +2,10 @@
 // Belongs here: measuring. Never here: estimating (SpaceHistory.swift). Only `sample` does any work, and never on the
 // replica's loop.
 
-internal import Host
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Member
 internal import NIOCore

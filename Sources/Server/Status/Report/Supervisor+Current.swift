@@ -1,10 +1,10 @@
 // Supervisor+Current.swift: finds out which systemd unit or pod runs this process.
 // Belongs here: the evidence for each. Never here: advice (Supervisor.swift).
 
-internal import Host
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
+internal import Host
 
 extension Supervisor {
     static let current: Supervisor = {

@@ -2,11 +2,11 @@
 // Belongs here: combining the checks of settings, certificates, files and connections. Never here: scheduling
 // (RestartChecker.swift). A check changes no file, and leaves the member's own connections alone.
 
-internal import Host
 internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Member
 internal import Raft

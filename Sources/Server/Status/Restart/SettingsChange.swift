@@ -2,9 +2,9 @@
 // Belongs here: comparing the next settings with the running ones. Never here: the store (DirectoryCheck.swift).
 // Peers can test only the running listener, so a change to what it accepts is judged here, or reported as unverified.
 
-internal import Host
 internal import Diagnostics
 internal import Etcd
+internal import Host
 internal import Member
 internal import Settings
 internal import Transport

@@ -2,11 +2,11 @@
 // Belongs here: the attempt and its timeouts. Never here: which certificates it uses (RestartCheck.swift).
 // It uses the bootstrap channel, which all releases serve, and on which a new connection replaces no other.
 
-internal import Host
 internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Member
 internal import NIOCore
 internal import NIOPosix
