@@ -109,7 +109,9 @@ def test_a_wrong_key_and_a_changed_or_exchanged_file_are_named(tmp_path, place, 
     (tmp_path / "other").write_text(martlet("backup", "keygen").stdout)
     refused("backup", "verify", place, f"--recovery-key-file={tmp_path}/other", saying=recipient(key))
 
-    first, *_, last = sorted(place.glob("encrypted/*/log/*"))
+    # The first chain is left without a base if the key enters the cluster settings while that base is written.
+    [chain] = {base.parent.parent for base in place.glob("encrypted/*/base/*")}
+    first, *_, last = sorted(chain.glob("log/*"))
     intact = last.read_bytes()
     forged = subprocess.run(["age", "-r", recipient(key)], check=True, capture_output=True, input=subprocess.run(
         ["age", "-d", "-i", key, last], check=True, capture_output=True).stdout).stdout
