@@ -129,8 +129,7 @@ final class ArchiveThread: @unchecked Sendable {
                     """, metadata: ["archive": "\(record.location)"])
             }
             hasWarned = isLeadingWithoutArchive
-            // Also once the archive is off: an abandoned predecessor may yet report that it writes.
-            pause = pollMilliseconds
+            pause = isExpected ? pollMilliseconds : .max
         }
     }
 
@@ -217,7 +216,7 @@ final class ArchiveThread: @unchecked Sendable {
 
     private func noteIdle(record: ArchiveRecord?) {
         let status = inbox.status
-        metrics.monitor.withLock {
+        updateMonitor {
             $0.noteIdle(
                 record: record, leader: status.raft.leader,
                 state: (status.published.databaseHash, status.published.revision),
@@ -228,7 +227,12 @@ final class ArchiveThread: @unchecked Sendable {
     private func noteWriting(_ archiver: Archiver) {
         let progress = archiver.progress
         let completeAt = archiver.completeAt
-        metrics.monitor.withLock { $0.noteWriting(progress, completeAt: completeAt) }
+        updateMonitor { $0.noteWriting(progress, completeAt: completeAt) }
+    }
+
+    /// An abandoned thread reports nothing, because the monitor belongs to its successor.
+    private func updateMonitor(_ update: (inout ArchiveMonitor) -> Void) {
+        metrics.monitor.withLock { if !aborting.isTriggered { update(&$0) } }
     }
 
     /// Runs one archiver step; returns whether more work is ready, or nil after a failure.
