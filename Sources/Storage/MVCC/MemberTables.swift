@@ -98,7 +98,7 @@ public struct MemberTable {
     }
 
     private static func list(_ text: String) -> [String] {
-        text.split(separator: ",").map(String.init)
+        text.utf8.split(separator: UInt8(ascii: ",")).map { String(decoding: $0, as: UTF8.self) }
     }
 }
 

@@ -32,7 +32,7 @@ package final class WatchedQuery<Value> {
         guard pages.watch.takeChange() else { return value }
         do throws(StorageError) {
             // After an error the connection's state is unknown, so it is kept only on success.
-            let reader = if let kept = reader.take() { kept } else { try pages.openReader() }
+            let reader = if let kept = reader.take() { kept } else { try openReader() }
             try run(on: reader)
             self.reader = reader
             return value
@@ -42,9 +42,17 @@ package final class WatchedQuery<Value> {
         }
     }
 
+    private func openReader() throws(StorageError) -> StoreReader {
+        let reader = try pages.openReader()
+        // Preparing the statements again would be most of each run.
+        reader.connection.spareStatements = [:]
+        return reader
+    }
+
     private func run(on reader: StoreReader) throws(StorageError) {
         // A transaction pins its state when it reads its first row.
-        try reader.connection.execute("BEGIN; SELECT 1 FROM sqlite_master LIMIT 1")
+        try reader.connection.statement("BEGIN").run()
+        _ = try reader.connection.integer("SELECT 1 FROM sqlite_master LIMIT 1")
         if let state = reader.pinned, state.pageCount > 0, state.index != index {
             // SQLite has dropped its cache for the new state, so it asks for every page that the query needs.
             let read = try reader.pagesRead { () throws(StorageError) in
@@ -53,6 +61,6 @@ package final class WatchedQuery<Value> {
             pages.watch.watch(read.filter { $0 != 1 })
             index = state.index
         }
-        try reader.connection.execute("COMMIT")
+        try reader.connection.statement("COMMIT").run()
     }
 }

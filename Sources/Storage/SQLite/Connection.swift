@@ -25,6 +25,8 @@ public final class Connection {
     var slot: UnsafeMutablePointer<ReaderSlot>?
     /// Lets an UPDATE report its row's previous values; created on first use and shared by all statements.
     private(set) lazy var formerRow = FormerRow(handle: handle)
+    /// The handles of released statements by their SQL; nil unless the owner repeats a fixed set of statements.
+    var spareStatements: [String: OpaquePointer]?
 
     /// Opens `path` through the named VFS, or through SQLite's default VFS if `vfs` is nil.
     ///
@@ -44,6 +46,7 @@ public final class Connection {
     }
 
     deinit {
+        for statement in (spareStatements ?? [:]).values { sqlite3_finalize(statement) }
         sqlite3_close_v2(handle)
     }
 

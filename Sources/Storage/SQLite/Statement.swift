@@ -29,7 +29,13 @@ public final class Statement {
     }
 
     deinit {
-        sqlite3_finalize(handle)
+        if let handle, connection.spareStatements != nil {
+            sqlite3_reset(handle)
+            sqlite3_clear_bindings(handle)
+            sqlite3_finalize(connection.spareStatements?.updateValue(handle, forKey: sql))
+        } else {
+            sqlite3_finalize(handle)
+        }
     }
 
     /// The handle, prepared on demand; nil if preparing failed, in which case `step` throws.
@@ -40,6 +46,10 @@ public final class Statement {
     // later attempt could run with parameters missing.
     private func prepare() -> OpaquePointer? {
         guard deferredError == nil else { return nil }
+        if let spare = connection.spareStatements?.removeValue(forKey: sql) {
+            handle = spare
+            return spare
+        }
         // For the same reason, reading the schema must not stop at an uncached page.
         let waits = connection.slot?.pointee.waitsForDisk ?? true
         connection.slot?.pointee.waitsForDisk = true
