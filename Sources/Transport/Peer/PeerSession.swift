@@ -9,7 +9,7 @@ import DequeModule
 import NIOCore
 
 // Guarded by the connection's event loop.
-final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
+final class PeerSession: ChannelInboundHandler, NIOScheduledCallbackHandler, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
@@ -39,7 +39,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     private var missedPings = 0
     /// When a ping was last sent, or skipped because of other traffic.
     private var lastPing = NIODeadline.uptimeNanoseconds(0)
-    private var timer: RepeatedTask?
+    private var timer: NIOScheduledCallback?
     private var isPaused = false
     private var isDelivering = false
     private var isOpening = false
@@ -66,12 +66,7 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
         // Align the timers of all connections, so that one wake-up of the loop serves them all.
         let interval = settings.limits.pingNanoseconds
         let now = Int64(clamping: eventLoop.now.uptimeNanoseconds)
-        timer = eventLoop.scheduleRepeatedTask(
-            initialDelay: .nanoseconds(2 * interval - now % interval),
-            delay: .nanoseconds(interval)
-        ) { _ in
-            self.tick()
-        }
+        scheduleTick(inNanoseconds: 2 * interval - now % interval)
         isOpening = true
         negotiator?.opened(connection)
         settings.report(
@@ -208,6 +203,23 @@ final class PeerSession: ChannelInboundHandler, @unchecked Sendable {
     }
 
     // MARK: Pings
+
+    /// A callback allocates none of the futures that make a repeated task cost several times the tick itself.
+    private func scheduleTick(inNanoseconds delay: Int64) {
+        do {
+            timer = try eventLoop.scheduleCallback(in: .nanoseconds(delay), handler: self)
+        } catch {
+            // The loop is shutting down, and closes this connection.
+            timer = nil
+        }
+    }
+
+    func handleScheduledCallback(eventLoop: some EventLoop) {
+        // The loop may have taken this callback before `finish` canceled it.
+        guard connection != nil else { return }
+        scheduleTick(inNanoseconds: settings.limits.pingNanoseconds)
+        tick()
+    }
 
     private func tick() {
         guard context != nil else { return }
