@@ -44,7 +44,7 @@ package struct EndpointURL: Hashable, Sendable, CustomStringConvertible {
             port = 0
             return
         }
-        guard !rest.contains(where: { "/?#@".contains($0) }) else {
+        guard !rest.utf8.contains(where: "/?#@".utf8.contains) else {
             throw ValueError(expected: "a URL without a path, query or user name")
         }
         let (parsedHost, parsedPort) = try Self.split(rest, else: formatError)

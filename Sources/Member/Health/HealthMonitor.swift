@@ -78,7 +78,17 @@ final class HealthMonitor: ReplicaPart {
 
     /// The peers with which this member exchanges beacons in both directions.
     var reached: [MemberID] {
-        peers.filter { $0.freshBeacon(at: time)?.heard.contains(node.id) == true }.map(\.id)
+        let time = time
+        let own = node.id
+        return members { $0.hears(own, at: time) == true }
+    }
+
+    /// Unlike `filter`, this copies no beacons.
+    private func members(where isIncluded: (borrowing PeerHealth) -> Bool) -> [MemberID] {
+        var found: [MemberID] = []
+        found.reserveCapacity(peers.count)
+        for index in peers.indices where isIncluded(peers[index]) { found.append(peers[index].id) }
+        return found
     }
 
     // MARK: this member
@@ -113,7 +123,7 @@ final class HealthMonitor: ReplicaPart {
     }
 
     private func updatePeers() {
-        let others = node.membership.members.filter { $0 != node.id }
+        let others = node.membership.members.lazy.filter { [own = node.id] in $0 != own }
         if !others.elementsEqual(peers.lazy.map(\.id)) {
             peers = others.map { self[$0] ?? PeerHealth(id: $0) }
         }
@@ -142,8 +152,7 @@ final class HealthMonitor: ReplicaPart {
         if node.last.index != logProgress.index { logProgress = (node.last.index, time) }
         guard let leader = node.leader else { return }
         guard leader != node.id else {
-            let quorum = JointQuorum(node.membership)
-            if quorum.isMet(by: { $0 == leader || node.isResponsive($0) }) { leaderContact = time }
+            if hearsQuorum { leaderContact = time }
             return lag = LagDetector()
         }
         if health.state == .noLeader, health.turnsClientsAway {
@@ -151,7 +160,7 @@ final class HealthMonitor: ReplicaPart {
         }
         // A member that is far behind may not know its leader as a member yet.
         let peer = self[leader]
-        if peer?.freshBeacon(at: time)?.heard.contains(node.id) != false {
+        if peer?.hears(node.id, at: time) != false {
             leaderContact = max(leaderContact, peer?.lastHeard ?? time)
         }
         // After an outage, only a new beacon shows how far the leader has come; an older release sends none.
@@ -163,6 +172,10 @@ final class HealthMonitor: ReplicaPart {
         lag.update(
             applied: status.published.applied, target: leaderApplied, now: time,
             lagMax: HealthLimits.catchUpTimeouts * settings.requestTimeoutMilliseconds)
+    }
+
+    private var hearsQuorum: Bool {
+        JointQuorum(node.membership).isMet { $0 == node.id || node.isResponsive($0) }
     }
 
     /// How long the oldest linearizable request on this member would have waited by now.
@@ -231,13 +244,14 @@ final class HealthMonitor: ReplicaPart {
         #if SIMULATION
             if settings.isFirstRelease { return }
         #endif
+        let time = time
         let delay = max(staleness, time.since(commitProgress.time))
         var beacon = HealthBeacon(
             state: health.state,
             takesClients: health == MemberHealth() && delay <= HealthLimits.freshness
                 && hasCaughtUp && !status.raft.refusesAsLearner,
             incarnation: status.replica.incarnation, applied: lastBeacon.content.applied,
-            heard: peers.filter { $0.isHeard(at: time) }.map(\.id), reached: reached,
+            heard: members { $0.isHeard(at: time) }, reached: reached,
             voting: settings.voting, failureDomain: settings.failureDomain,
             swapsJointly: settings.swapsJointly)
         guard beacon != lastBeacon.content || now.since(lastBeacon.time) >= HealthLimits.beacon

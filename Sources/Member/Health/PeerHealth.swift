@@ -26,6 +26,14 @@ struct PeerHealth {
         lastBeacon.flatMap { now.since($0.time) <= HealthLimits.freshness ? $0.content : nil }
     }
 
+    /// Whether the peer says that it hears `member`; nil without a fresh beacon.
+    func hears(_ member: MemberID, at now: Tick) -> Bool? {
+        guard let time = lastBeacon?.time, now.since(time) <= HealthLimits.freshness else {
+            return nil
+        }
+        return lastBeacon?.content.heard.contains(member)
+    }
+
     /// Whether the peer has been fit without interruption for `milliseconds`.
     func isStable(for milliseconds: UInt64, at now: Tick) -> Bool {
         fitSince.map { now.since($0) >= milliseconds } ?? false

@@ -65,15 +65,12 @@ final class TransferCoordinator: ReplicaPart {
     func announceCandidacy() {
         guard now >= nextAnnouncement else { return }
         nextAnnouncement = now.advanced(milliseconds: settings.heartbeatMilliseconds)
-        let unreached = members.clusterView.peers.count {
-            $0.contact == .none && node.membership.voters.contains($0.id)
-        }
         // Without writes, only the last save shows that a disk is too slow to persist a vote in time.
         let hasSlowDisk = saver.latencyMilliseconds > settings.electionTimeoutMilliseconds / 2
         status.transfer.candidacy = Candidacy(
             priority: settings.leaderPriority,
             isUnfit: hasSlowDisk || status.health != MemberHealth() || settings.voting == .never,
-            unreachedCount: UInt8(clamping: unreached), voting: settings.voting)
+            unreachedCount: UInt8(clamping: members.unreachedVoterCount), voting: settings.voting)
     }
 
     /// Begins a transfer to a member that reaches more peers or has a higher priority, if that is due.

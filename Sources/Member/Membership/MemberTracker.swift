@@ -96,6 +96,15 @@ final class MemberTracker: ReplicaPart {
         return view
     }
 
+    /// How many other voters this member has no connection to.
+    var unreachedVoterCount: Int {
+        node.membership.voters.count { voter in
+            voter != node.id
+                && published.contact(with: voter, isResponsive: false, now: now) == .none
+                && published.rows.contains { $0.member == voter }
+        }
+    }
+
     /// Chooses a caught-up learner: one that was added as a future voter, or any if automatic promotion is on.
     func learnerToPromote(where isEligible: (MemberID) -> Bool) -> MemberID? {
         let promotesAll = settings.promotesLearners || status.raft.learnersServe

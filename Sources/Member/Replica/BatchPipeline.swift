@@ -193,11 +193,11 @@ struct BatchPipeline {
     ///
     /// The held parts stay in Raft's memory, and a later call returns them.
     mutating func takeWholeBatches(
-        _ committed: Range<LogIndex>, in node: RaftNode
+        _ committed: Range<LogIndex>, isContinued: (LogIndex) -> Bool
     ) -> Range<LogIndex>? {
         let start = firstHeldPart ?? committed.lowerBound
         var end = committed.upperBound
-        while end > start, node.entry(at: end.previous).isContinued { end = end.previous }
+        while end > start, isContinued(end.previous) { end = end.previous }
         firstHeldPart = end < committed.upperBound ? end : nil
         return end > start ? start..<end : nil
     }

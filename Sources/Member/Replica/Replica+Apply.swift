@@ -13,7 +13,7 @@ extension Replica {
     /// Makes committed entries visible.
     func publish(_ committed: Range<LogIndex>) throws(StorageError) {
         guard !integrity.repair.isStalled,
-            let range = pipeline.takeWholeBatches(committed, in: node)
+            let range = pipeline.takeWholeBatches(committed, isContinued: raft.isContinued)
         else {
             return
         }
@@ -51,7 +51,7 @@ extension Replica {
         var last = EntryID.zero
         let isWatched = publisher.isWatched
         var parts = BatchParts()
-        for entry in node.entries(in: range) {
+        for entry in raft.entries(in: range) {
             guard let earlier = parts.add(entry) else { continue }
             guard try applyBatch(endingWith: entry, after: earlier) else { return }
             last = entry.id

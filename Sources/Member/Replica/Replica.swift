@@ -158,8 +158,8 @@ package final class Replica: ReplicaPart {
         guard regression.admits(message, stamp: stamp, termStart: leadership?.termStart) else {
             return
         }
-        // Stop on a conflict with a committed entry. Check only appends: calling `contradiction` copies `RaftNode`.
-        if case .append = message.body, let entry = node.contradiction(in: message) {
+        // Stop on a conflict with a committed entry.
+        if case .append = message.body, let entry = raft.contradiction(in: message) {
             return stop(.logDivergence(index: entry.index.rawValue, member: message.from.rawValue))
         }
         if case .append = message.body { return receive(append: message) }

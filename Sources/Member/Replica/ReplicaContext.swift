@@ -100,6 +100,14 @@ final class RaftDriver: ReplicaPart {
 
     var awaitsSave: Bool { withoutCopy { $0.awaitsSave } }
 
+    func entries(in range: Range<LogIndex>) -> [Entry] { withoutCopy { $0.entries(in: range) } }
+
+    func isContinued(at index: LogIndex) -> Bool { withoutCopy { $0.entry(at: index).isContinued } }
+
+    func contradiction(in message: Message) -> EntryID? {
+        withoutCopy { $0.contradiction(in: message) }
+    }
+
     private var ticksUntilDue: Int { withoutCopy { $0.ticksUntilDue } }
 
     /// For the calls into Raft that every turn makes; the compiler copies the node for a call that only reads it.

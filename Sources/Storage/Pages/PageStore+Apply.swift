@@ -90,6 +90,9 @@ extension PageStore {
         _ patched: inout [Frame]
     ) throws(StorageError) -> [UInt32] {
         var pages: [UInt32] = []
+        // The count is not verified yet, so it bounds only a small reservation.
+        pages.reserveCapacity(min(Int(entry.changedPages), 64))
+        patched.reserveCapacity(pages.capacity)
         var last: UInt32 = 0
         var added: UInt32 = 0
         for _ in 0..<entry.changedPages {
