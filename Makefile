@@ -26,13 +26,20 @@ RELEASE := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization 
 IMPORTS := --explicit-target-dependency-import-check error
 # For the tests' builds: backtraces need only line tables, and LLVM's IR verification is skipped to save time.
 LINE_TABLES := $(addprefix -Xswiftc ,-gline-tables-only -Xfrontend -disable-llvm-verify)
-# The tests' builds compile whole modules. A build by files does not recompile a file when a type grows that the file
-# never names, but that is stored in a type which it uses (`make rebuilds`).
-WHOLE_MODULES := $(addprefix -Xswiftc ,-DSIMULATION \
+# Unoptimized builds compile whole modules too. A build by files is slower, and does not recompile a file when a type
+# grows that the file never names, but that is stored in a type which it uses (`make rebuilds`).
+WHOLE_MODULES := $(addprefix -Xswiftc , \
     -whole-module-optimization -disable-batch-mode -num-threads 2 -no-emit-module-separately-wmo) $(LINE_TABLES)
-UNIT_FLAGS := $(IMPORTS) $(WHOLE_MODULES) -Xswiftc -index-ignore-system-modules
+# Compiles the switches for planted bugs.
+SIMULATION := -Xswiftc -DSIMULATION
+UNIT_FLAGS := $(IMPORTS) $(SIMULATION) $(WHOLE_MODULES) -Xswiftc -index-ignore-system-modules
 # `make test-module` and `make test-file` share one unoptimized build, which recompiles only the affected modules.
-INCREMENTAL := --scratch-path .build-dev --disable-index-store $(WHOLE_MODULES)
+INCREMENTAL := --scratch-path .build-dev --disable-index-store $(SIMULATION) $(WHOLE_MODULES)
+# `make run` and `make cluster` use an unoptimized build, unless OPTIMIZED is set.
+TRIAL_BUILD := $(if $(OPTIMIZED),build,unoptimized)
+TRIAL := $(if $(filter file,$(origin MARTLET)),$(if $(OPTIMIZED),$(MARTLET),.build/debug/martlet),$(MARTLET))
+TRIAL_NOTICE = $(if $(filter .build/debug/martlet,$(TRIAL)),echo 'This unoptimized build is not for production or \
+    measurements; "make $@ OPTIMIZED=1" runs the optimized one.')
 
 # Tools and Python environments of the conformance tests; they are kept between runs.
 export MARTLET_TOOLS ?= $(CURDIR)/.venv
@@ -59,7 +66,7 @@ EXPERIMENT ?= Lab/Experiments/figure16.txt
 # Worlds are single-threaded, so reference counting is nonatomic, and calls into the Swift runtime are direct.
 # Runtime exclusivity checks are off, unlike in the tests' debug builds; EXCLUSIVITY=checked turns them on.
 EXCLUSIVITY ?= unchecked
-SIM_FLAGS := $(RELEASE) $(LINE_TABLES) -Xswiftc -enable-testing -Xswiftc -DSIMULATION \
+SIM_FLAGS := $(RELEASE) $(LINE_TABLES) -Xswiftc -enable-testing $(SIMULATION) \
     -Xswiftc -Xfrontend -Xswiftc -assume-single-threaded \
     -Xswiftc -enforce-exclusivity=$(EXCLUSIVITY)
 
@@ -70,6 +77,7 @@ help:
 	@echo 'Run:'
 	@echo '  make run             build and start a single-node cluster on 127.0.0.1:2379 (FLAGS="--name=n" adds flags)'
 	@echo '  make cluster         start three members with mTLS on 127.0.0.1 and print example commands'
+	@echo '                       both use an unoptimized build; OPTIMIZED=1 chooses that of make build'
 	@echo '  make demo-kubernetes failover demo: API servers on three members, one of which is killed (KUBE_BIN=DIR)'
 	@echo 'Build and package:'
 	@echo '  make build           build the release binary, $(MARTLET)'
@@ -166,8 +174,12 @@ build: setup
 testbed: build
 	$(SWIFT_BUILD) $(RELEASE) --product martlet-testbed
 
-run: build
+unoptimized: setup
+	swift build --product martlet --disable-index-store $(WHOLE_MODULES)
+
+run: $(TRIAL_BUILD)
 	@echo
+	@$(TRIAL_NOTICE)
 	@echo 'Starting one node on 127.0.0.1:2379 with its data in ./default.martlet.'
 	@echo 'Once it says "ready to serve client requests", try it in another terminal'
 	@echo '(etcdctl is in the Debian package etcd-client):'
@@ -176,12 +188,13 @@ run: build
 	@echo '    etcdctl get greeting'
 	@echo 'Ctrl-C stops it.'
 	@echo
-	@exec $(MARTLET) --data-dir=default.martlet --listen-client-urls=http://127.0.0.1:2379 \
+	@exec $(TRIAL) --data-dir=default.martlet --listen-client-urls=http://127.0.0.1:2379 \
 	    --advertise-client-urls=http://127.0.0.1:2379 $(FLAGS)
 
 # Data and certificates are kept in ./cluster.martlet for the next run.
-cluster: build
-	@exec Tools/cluster.py --binary=$(MARTLET) $(FLAGS)
+cluster: $(TRIAL_BUILD)
+	@$(TRIAL_NOTICE)
+	@exec Tools/cluster.py --binary=$(TRIAL) $(FLAGS)
 
 # Martlet is built unless MARTLET names a binary, and only after checking that all other programs exist.
 demo-kubernetes:
