@@ -19,7 +19,7 @@ from pathlib import Path
 
 from kubebench import BUILD, Line, find_servers, number, ratio, say
 
-PARTS = ["cold-cache", "log-start", "bucket", "cleanup", "serial"]
+PARTS = ["cold-cache", "log-start", "bucket", "cleanup", "serial", "quiet"]
 
 
 def table(titles: dict[str, tuple[str, str]], lines: list[Line]) -> str:

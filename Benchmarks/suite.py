@@ -11,6 +11,7 @@ diskbench.py, conditionbench.py).
   C         a real kube-apiserver; needs root and --kube-bin
   D         small puts during a bulk load; needs root
   serial    CPU time of the leader's serial thread; needs root
+  quiet     instructions of a follower in a quiet cluster; runs once, and needs root and valgrind
   bucket    restoring a day's archive from a distant bucket, and the cost of archiving to one; needs root
 
 These run on modelled slow disks, and need root, /dev/fuse and libfuse3-dev:
@@ -28,6 +29,7 @@ A part with a failed run has no results in the summary, and makes the exit statu
 import argparse
 import json
 import os
+import shutil
 import signal
 import statistics
 import subprocess
@@ -48,7 +50,7 @@ from summary import MAX_OTHER, other
 API_SERVER_PARTS = ["C", *(f"C-{disk}" for disk in models.MODELS)]
 DISK_PARTS = [*diskbench.PARTS, *API_SERVER_PARTS[1:], "cold-cache", "log-start", "cleanup"]
 # These print Markdown tables, which also list what failed.
-ROOT_PARTS = [*kubebench.ROWS, "serial", "bucket", *DISK_PARTS]
+ROOT_PARTS = [*kubebench.ROWS, "serial", "quiet", "bucket", *DISK_PARTS]
 PARTS = ["node", "cluster", "bigdata", "snapshot", *ROOT_PARTS]
 
 
@@ -162,6 +164,8 @@ def select_parts(args: argparse.Namespace) -> list[str]:
             missing = "root"
         elif part in API_SERVER_PARTS and not args.kube_bin:
             missing = "KUBE_BIN=DIR (--kube-bin)"
+        elif part == "quiet" and not shutil.which("valgrind"):
+            missing = "valgrind"
         elif part in DISK_PARTS and (absent := models.missing()):
             missing = absent
         else:
