@@ -3,6 +3,7 @@
 // clients (LeaderRequirement.swift).
 // Source: MemoryBudget.md, "Batches that exceed a member's limit".
 
+internal import Etcd
 internal import Raft
 internal import Storage
 
@@ -15,6 +16,8 @@ final class AppendAdmission: ReplicaPart {
     /// Nil while this member leads.
     private(set) var follower: FollowerState? = FollowerState()
     private var stallDetector = StallDetector()
+    /// When this member last refused entries because its disk was behind or full.
+    private(set) var lastRefusal: Tick?
 
     init(
         _ context: ReplicaContext, saver: LogSaver, resources: ResourceMonitor,
@@ -42,7 +45,10 @@ final class AppendAdmission: ReplicaPart {
         // Refuse entries while the disk is behind, or they would pile up: the leader sends more at every heartbeat.
         guard !saver.saves.isFull, !resources.waitsForPageMemory(),
             log.space.canAccept(ReplicaLimits.logReserveBytes + bytes)
-        else { return false }
+        else {
+            lastRefusal = now
+            return false
+        }
         follower?.noteAccepted()
         return true
     }

@@ -11,6 +11,7 @@ final class HealthMonitor: ReplicaPart {
     let context: ReplicaContext
     private let saver: LogSaver
     private let resources: ResourceMonitor
+    private let admission: AppendAdmission
     private(set) var health = MemberHealth()
     private(set) var peers: [PeerHealth] = []
     private var diversion: DiversionPolicy
@@ -28,10 +29,14 @@ final class HealthMonitor: ReplicaPart {
     /// The end of the log, and when it last moved.
     private var logProgress = (index: LogIndex.zero, time: Tick(milliseconds: 0))
 
-    init(_ context: ReplicaContext, saver: LogSaver, resources: ResourceMonitor) {
+    init(
+        _ context: ReplicaContext, saver: LogSaver, resources: ResourceMonitor,
+        admission: AppendAdmission
+    ) {
         self.context = context
         self.saver = saver
         self.resources = resources
+        self.admission = admission
         diversion = DiversionPolicy(closesWhenIsolated: context.settings.closesWhenIsolated)
     }
 
@@ -184,8 +189,10 @@ final class HealthMonitor: ReplicaPart {
     /// See `DiversionPolicy.update`; it follows from the symptoms, because a state shows only one of them.
     private var diversionWait: UInt64? {
         let timeout = settings.requestTimeoutMilliseconds
+        // A member that refuses entries is held back by its own disk, not by its link.
+        let isRefusing = admission.lastRefusal.map { now.since($0) < timeout } ?? false
         let isCatchingUp =
-            !health.turnsClientsAway && diskWait < HealthLimits.slowDisk
+            !health.turnsClientsAway && !isRefusing
             && time.since(min(logProgress.time, leaderContact)) < timeout
         let isOverdue = staleness >= (isCatchingUp ? HealthLimits.catchUpTimeouts : 1) * timeout
         if isOverdue || status.threads.isReadBlocked || isOutOfSpace { return 0 }

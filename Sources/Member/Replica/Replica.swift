@@ -82,7 +82,7 @@ package final class Replica: ReplicaPart {
         resources = ResourceMonitor(context, space: space)
         admission = AppendAdmission(
             context, saver: saver, resources: resources, integrity: integrity)
-        monitor = HealthMonitor(context, saver: saver, resources: resources)
+        monitor = HealthMonitor(context, saver: saver, resources: resources, admission: admission)
         writer = TipWriter(context, resources: resources)
         publisher = Publisher(context, integrity: integrity)
         members = MemberTracker(context, integrity: integrity, saver: saver)

@@ -99,7 +99,7 @@ import Testing
     enum Lag: CaseIterable { case thinLink, noEntries, slowDisk }
 
     @Test(
-        "only a member that is catching up may lag for three timeouts; all reopen below one",
+        "a member that takes all entries it gets may lag for three timeouts; all reopen below one",
         arguments: Lag.allCases)
     func lagging(_ lag: Lag) throws {
         let world = try ClusterWorld(3)
@@ -118,7 +118,7 @@ import Testing
             delay = (world.now - start) * (lag == .noEntries ? 4 : 3) / 4
             write(delay: delay)
         }
-        let limit: UInt64 = lag == .thinLink ? 21_000 : 7000
+        let limit: UInt64 = lag == .noEntries ? 7000 : 21_000
         #expect((limit - 500...limit + 2000).contains(delay))
         while world[sick].status.health.turnsClientsAway, delay >= 250 {
             delay -= 250
