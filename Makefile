@@ -89,12 +89,13 @@ help:
 	@echo '  make image-index     on amd64, build one image for amd64 and arm64'
 	@echo '  make clean           remove build and test artifacts'
 	@echo 'Test:'
-	@echo '  make test            run lint, the unit tests, and the conformance tests with real clients'
+	@echo '  make test            run lint, the unit tests, and the quick conformance tests with real clients'
+	@echo '  make test-slow       run the simulator and the other conformance tests, these with the optimized binary'
 	@echo '  make release-check   run every long suite below that a release must pass (PARTS="crash soak", FLAGS=--list)'
 	@echo '  make test-module     run the unit tests of one MODULE=Member, built incrementally (FILTER=REGEX)'
 	@echo '  make test-file       run one conformance FILE=test_lease.py, built incrementally (FILTER=WORD)'
-	@echo '  make unit            run only lint and the unit tests'
-	@echo '  make conformance     run only the conformance tests'
+	@echo '  make unit            run lint and all unit tests'
+	@echo '  make conformance     run all conformance tests with the optimized binary'
 	@echo '  make lint            check the format of Swift files; run ruff and mypy on Python files'
 	@echo '  make format          format the Swift sources'
 	@echo 'Long suites:'
@@ -209,16 +210,17 @@ lint: setup-python
 	swift format lint --strict --recursive --parallel $(SOURCES)
 	Tools/lint/python.sh
 
-# With preconditions, assertions and @testable; the conformance tests use the release binary.
+# With preconditions, assertions and @testable. SPEED=quick or SPEED=slow selects the tests of `make test` or of
+# `make test-slow`, here and in conformance-parallel.
 unit: lint unit-build
 	@$(MAKE) --no-print-directory unit-run
 
 unit-build: setup
-	MARTLET_UNIT=1 swift build --build-tests --scratch-path .build-unit $(UNIT_FLAGS)
+	MARTLET_UNIT=$(or $(SPEED),all) swift build --build-tests --scratch-path .build-unit $(UNIT_FLAGS)
 
 # Runs the test binary directly, because `swift test` would need the build flags again.
 unit-run:
-	@Tools/unit.sh $(firstword $(UNIT))
+	@Tools/unit.sh $(firstword $(UNIT)) $(SPEED)
 
 # Every test runs once. Those that assert a wall-clock limit run separately and serially, because a process that shares
 # two cores with seven other tests can miss any limit.
@@ -226,7 +228,7 @@ conformance: conformance-ready
 	@$(MAKE) --no-print-directory --keep-going -j1 conformance-parallel conformance-timed
 
 # The seed is printed first, so that a run that is killed shows it too.
-conformance-parallel: SELECTION = -m 'not timed' -n $(JOBS) --dist worksteal
+conformance-parallel: SELECTION = -m 'not timed$(if $(SPEED), and $(SPEED))' -n $(JOBS) --dist worksteal
 conformance-timed: SELECTION = -m 'timed'
 conformance-parallel conformance-timed:
 	@export MARTLET_CRASH_SEED=$${MARTLET_CRASH_SEED:-$$SRANDOM}; \
@@ -240,7 +242,10 @@ conformance-tools:
 	Tools/lint/python.sh --install
 
 test: setup setup-python
-	@Tools/gate.sh
+	@Tools/gate.sh quick
+
+test-slow: setup setup-python
+	@Tools/gate.sh slow
 
 release-check: setup-python
 	@PYTHONPATH=Tools exec python3 -m release $(PARTS) $(FLAGS) --without $(WITHOUT)

@@ -374,6 +374,15 @@ if let selection = Context.environment["MARTLET_UNIT"], selection != "races" {
     }
 }
 
+// `make test` leaves the simulator to `make test-slow`, which adds it to the same build.
+if Context.environment["MARTLET_UNIT"] == "quick" {
+    let simulator = [
+        "Simulation", "SimulationCommand", "martlet-sim", "lock-example", "SimulationTests",
+    ]
+    package.targets.removeAll { simulator.contains($0.name) }
+    package.products.removeAll { $0.name == "Simulation" }
+}
+
 // `make test-module` does not index the product, but SwiftPM's test discovery fails without an index of the tests.
 if let index = Context.environment["MARTLET_TEST_INDEX"] {
     for target in package.targets where target.type == .test {

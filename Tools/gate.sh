@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# gate.sh: runs the stages of `make test`, and prints the time of each stage and the slowest tests.
+# gate.sh quick|slow: runs the stages of `make test` or of `make test-slow`, and prints the time of each stage.
 # Belongs here: the order of the stages, and the report. Never here: what a stage runs (Makefile).
 set -euo pipefail
 cd "$(dirname "$0")/.."
-LOGS=.build/gate
+export SPEED=$1
+LOGS=.build/gate/$SPEED
 rm -rf "$LOGS"
 mkdir -p "$LOGS"
 
@@ -21,33 +22,57 @@ report_stages() {
     END { printf "%-22s %9s %7d s %7d s\n", "total", "", total, cpu }'
 }
 
+# Runs a function beside the following stages, in a process group of its own, so that it can be stopped if they fail.
+start_background() { # FUNCTION
+  set -m
+  "$1" </dev/null >"$LOGS/background" 2>&1 &
+  background=$!
+  set +m
+}
+
+# Waits for that function, and prints its output.
+finish_background() {
+  local status=0
+  wait "$background" || status=$?
+  background=
+  cat "$LOGS/background"
+  return $status
+}
+
+build_unit() { stage unit-build; }
+
+# The unit tests' build also has the programs, so nothing is compiled twice.
+quick() {
+  start_background build_unit
+  stage lint
+  finish_background
+  # This waits for the installation, or repeats it and so shows its errors.
+  make --no-print-directory conformance-tools
+  stage unit-run >"$LOGS/unit" 2>&1 || failed=1
+  MARTLET_BIN=$PWD/.build-unit/debug/martlet stage conformance-parallel || failed=1
+  cat "$LOGS/unit"
+}
+
+# The scheduling policy SCHED_IDLE yields the processor to any other process at once.
+simulate() { stage unit-build chrt --idle 0 && stage unit-run chrt --idle 0; }
+
+# A whole-module build often uses only one core, and the timed tests mostly wait, so the simulator runs beside both.
+slow() {
+  start_background simulate
+  stage testbed
+  make --no-print-directory conformance-tools
+  stage conformance-timed || failed=1
+  stage conformance-parallel || failed=1
+  finish_background || failed=1
+}
+
 swift package resolve
 
 # Installing the tools mostly waits, so it starts at once unless sudo needs a password. It is never interrupted, which
 # could leave a package half installed.
 if [ "$(id -u)" = 0 ] || sudo -n true 2>/dev/null; then stage conformance-tools >/dev/null 2>&1 & fi
 
-# A whole-module build often uses only one core, and the timed tests mostly wait. The unit tests are therefore built
-# beside both, with the scheduling policy SCHED_IDLE, which yields the processor to any other process at once. That
-# build has its own process group, so that it can be stopped if another stage fails.
-set -m
-stage unit-build chrt --idle 0 </dev/null >"$LOGS/unit-build" 2>&1 &
-unit_build=$!
-set +m
-trap '[ -z "$unit_build" ] || kill -- "-$unit_build" 2>/dev/null || true; report_stages' EXIT
-
-stage lint
-stage testbed
-# This waits for the installation, or repeats it and so shows its errors.
-make --no-print-directory conformance-tools
-conformance=0
-stage conformance-timed || conformance=$?
-
-unit=0
-wait "$unit_build" || unit=$?
-unit_build=
-[ $unit = 0 ] || { cat "$LOGS/unit-build"; exit $unit; }
-stage unit-run >"$LOGS/unit" 2>&1 || unit=$?
-stage conformance-parallel || conformance=$?
-cat "$LOGS/unit"
-[ $unit$conformance = 00 ]
+background='' failed=0
+trap '[ -z "$background" ] || kill -- "-$background" 2>/dev/null || true; report_stages' EXIT
+"$SPEED"
+exit $failed

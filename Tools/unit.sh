@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# unit.sh BINARY: runs all unit tests, and prints the time of each module and the slowest tests.
+# unit.sh BINARY [quick|slow]: runs the unit tests, or those of `make test` or `make test-slow`, and prints their times.
 # Each module runs serially in its own process. In a parallel run, the reported time of a test would include its wait
 # for a thread.
 # Belongs here: the processes and the report. Never here: building the binary (Makefile).
@@ -24,13 +24,13 @@ modules=$("$BINARY" --testing-library swift-testing --list-tests | cut -d. -f1 |
 status=0
 {
   # A planted bug affects its whole process. These searches are long, so they must not start last.
-  echo planted-archive OperatorModelTests/plantedBugs MARTLET_PLANT=1
-  echo planted-standby StandbySimulationTests/plantedBugs MARTLET_PLANT=1
-  echo planted-ca CAModelTests/plantedBugs MARTLET_PLANT=1
-  echo planted-config ConfigModelTests/plantedBugs MARTLET_PLANT=1
-  echo planted-harness HarnessExampleTests MARTLET_PLANT=1
-  awk '{ print $2, "^" $2 "[.]" }' <<<"$modules"
-} | xargs -L 1 -P $(($(nproc) + 1)) bash -c 'run "$@"' bash || status=1
+  echo slow planted-archive OperatorModelTests/plantedBugs MARTLET_PLANT=1
+  echo slow planted-standby StandbySimulationTests/plantedBugs MARTLET_PLANT=1
+  echo quick planted-ca CAModelTests/plantedBugs MARTLET_PLANT=1
+  echo quick planted-config ConfigModelTests/plantedBugs MARTLET_PLANT=1
+  echo slow planted-harness HarnessExampleTests MARTLET_PLANT=1
+  awk '{ print $2 == "SimulationTests" ? "slow" : "quick", $2, "^" $2 "[.]" }' <<<"$modules"
+} | sed -n "s/^${2:-[a-z]*} //p" | xargs -L 1 -P $(($(nproc) + 1)) bash -c 'run "$@"' bash || status=1
 
 echo 'The slowest unit tests:'
 sed -En '/Test run with/d; s/^✔ Test (.*) passed after ([0-9]+\.[0-9])[0-9]* seconds\.$/\2 s  \1/p' "$LOGS"/* |

@@ -1,11 +1,15 @@
 """targets.py: a pytest plugin that selects the tests of one make target, or by default those of the gate.
 
-Belongs here: the marker `target`, and skipping for a missing program. Never here: which targets exist (Makefile).
+Belongs here: the markers `target`, `quick` and `slow`, and skipping for a missing program. Never here: which targets
+exist (Makefile).
 """
 
 import os
+from pathlib import Path
 
 import pytest
+
+SLOW = {line for line in Path(__file__).with_name("slow.txt").read_text().splitlines() if line and line[0] != "#"}
 
 
 def needs(variable: str) -> pytest.MarkDecorator:
@@ -14,7 +18,7 @@ def needs(variable: str) -> pytest.MarkDecorator:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--target", metavar="NAME", help="run the tests of `make NAME` instead of those of `make test`")
+    parser.addoption("--target", metavar="NAME", help="run the tests of `make NAME` instead of those of the gate")
 
 
 def is_selected(item: pytest.Item, target: str | None) -> bool:
@@ -24,7 +28,16 @@ def is_selected(item: pytest.Item, target: str | None) -> bool:
     return all(mark.kwargs.get("gate") for mark in marks)
 
 
+def is_slow(item: pytest.Item) -> bool:
+    function = item.name.partition("[")[0]
+    return bool(item.get_closest_marker("timed") or SLOW & {item.path.name, f"{item.path.name}::{function}"})
+
+
+# First, so that the option -m sees the markers.
+@pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    for item in items:
+        item.add_marker("slow" if is_slow(item) else "quick")
     target = config.getoption("target")
     config.hook.pytest_deselected(items=[item for item in items if not is_selected(item, target)])
     items[:] = [item for item in items if is_selected(item, target)]

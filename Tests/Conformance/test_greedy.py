@@ -1,6 +1,6 @@
 """test_greedy.py: a short run of the generator of greedy clients, and checks that it notices what it must.
 
-Belongs here: the run that is part of `make test`; MARTLET_GREEDY_SEED chooses another one. Never here: an action.
+Belongs here: the run that is part of the gate; MARTLET_GREEDY_SEED chooses another one. Never here: an action.
 """
 
 from __future__ import annotations

@@ -17,9 +17,9 @@ from cluster import wait_until
 pytestmark = pytest.mark.martlet
 ROOT = Path(__file__).resolve().parents[2]
 ENVIRONMENT = {**os.environ, "SEED": "7", "PYTHONPATH": str(ROOT / "Tools")}
-# Targets that check nothing, that are stages of `make test`, or that a part runs by another name.
+# Targets that check nothing, that are stages of the gate, or that a part runs by another name.
 NO_PART = """help setup setup-python build unoptimized run cluster format clean release-check test-module test-file
-    test lint unit unit-run conformance conformance-ready conformance-parallel conformance-timed
+    test test-slow lint unit unit-run conformance-ready conformance-parallel conformance-timed
     demo-kubernetes greedy-fleets test-arm64 deb tarball image""".split()
 
 

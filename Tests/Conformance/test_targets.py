@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from server import REPOSITORY
+from targets import SLOW
 
 pytestmark = pytest.mark.martlet
 HERE = Path(__file__).parent
@@ -19,6 +20,9 @@ import pytest
 from targets import needs
 
 def test_plain(): pass
+
+@pytest.mark.timed
+def test_timed(): pass
 
 @pytest.mark.target("long")
 def test_long(): pass
@@ -50,13 +54,21 @@ def test_the_markers_name_exactly_the_targets_that_select_tests():
     assert marked == {target for target, recipe in recipes().items() if selects_its_tests(target, recipe)}
 
 
+def test_the_list_of_slow_tests_names_only_tests_that_exist():
+    names = set()
+    for path in HERE.glob("test_*.py"):
+        names |= {path.name, *(f"{path.name}::{name}" for name in re.findall(r"(?m)^def (test_\w+)", path.read_text()))}
+    assert SLOW and not SLOW - names
+
+
 def test_no_recipe_names_a_test_file():
     assert {target for target, recipe in recipes().items() if re.search(r"test_\w+\.py", recipe)} <= {"help"}
 
 
 @pytest.mark.parametrize(("options", "passed", "status"), [
-    ([], ["plain", "both"], 0), (["--target=long"], ["long", "both"], 0), (["--target=other"], [], 5),
-], ids=["gate", "target", "all-skipped"])
+    ([], ["plain", "timed", "both"], 0), (["-m", "quick"], ["plain", "both"], 0), (["-m", "slow"], ["timed"], 0),
+    (["--target=long"], ["long", "both"], 0), (["--target=other"], [], 5),
+], ids=["gate", "quick", "slow", "target", "all-skipped"])
 def test_a_run_has_the_tests_of_its_target(tmp_path, options, passed, status):
     (sample := tmp_path / "test_sample.py").write_text(SAMPLE)
     done = subprocess.run([sys.executable, "-m", "pytest", "-v", "-p", "targets", *options, sample], cwd=HERE,

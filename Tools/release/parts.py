@@ -99,6 +99,7 @@ PARTS = [
     shared("bench", "BENCH='-p node -r 1 -s 0.02'", WITH_GO),
     Part("bench-conditions", "make bench BENCH='-p serial,bucket,cold-cache,log-start,cleanup -r 1 -s 0.1'", WITH_GO,
          (root, device("/dev/fuse"))),
+    Part("bench-quiet", "make bench BENCH='-p quiet -s 0.1'", WITH_GO, (root, program("valgrind"))),
     shared("bench-cluster", "BENCH='-r 1 -s 0.02 -k 0 -w put-seq'", WITH_GO),
     shared("bench-kubernetes", "KUBE_BENCH='-w A,B -s 0.05'", WITH_GO, root),
     shared("bench-archive", "BENCH='--parts undo --keys 2000'", WITH_GO),
@@ -108,6 +109,7 @@ PARTS = [
     alone("bench-standby", f"{KUBE} BENCH='--only lag --seconds 3' IMPACT='--size 20 --seconds 2 --only copy'",
           WITH_KUBE, root),
 
+    alone("conformance"),
     alone("steady", "STEADY='-t 60'", WITH_GO),
     alone("greedy", "FLAGS='--seconds 120' FLEET_SECONDS=60"),
     alone("availability", f"{KUBE} FLAGS='--again full-disk hung-disk cut-link crash-loop'", WITH_GO, root),
