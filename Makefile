@@ -18,10 +18,10 @@ MARTLET := $(BUILD)/release/martlet
 # The Swift runtime is linked statically, so the binary runs on hosts without Swift. Cross-module optimization saves
 # an eighth of a read's CPU time. The server's modules call each other constantly, so the size limit for inlining
 # across modules is raised from 20 to 300 instructions. Runtime exclusivity checks are off here, and on in the tests'
-# debug builds.
+# debug builds. LLVM's IR verification only checks the compiler, and is skipped to save time.
 RELEASE := -c release --static-swift-stdlib -Xswiftc -cross-module-optimization \
     -Xswiftc -Xllvm -Xswiftc -cmo-function-size-limit=300 \
-    -Xswiftc -enforce-exclusivity=unchecked
+    -Xswiftc -enforce-exclusivity=unchecked -Xswiftc -Xfrontend -Xswiftc -disable-llvm-verify
 # A target may import only what it declares.
 IMPORTS := --explicit-target-dependency-import-check error
 # For the tests' builds: backtraces need only line tables, and LLVM's IR verification is skipped to save time.
