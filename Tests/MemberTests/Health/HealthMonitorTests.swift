@@ -127,6 +127,28 @@ import Testing
         #expect((5000...7500).contains(delay) && closings(in: world) == 1)
     }
 
+    @Test("a member whose disk holds its log back closes after one timeout, also with short syncs")
+    func diskBehind() throws {
+        let world = try ClusterWorld(3) { $0.memory = MemoryBudget(limitBytes: 2 << 20) }
+        let leader = try #require(world.awaitLeader())
+        world.run(milliseconds: 3000)
+        let sick = (leader + 1) % 3
+        world.writeMilliseconds[sick] = 400
+        var random = SeededGenerator(seed: 1)
+        var commits: [(index: LogIndex, time: UInt64)] = []
+        while !world[sick].status.health.turnsClientsAway, commits.count < 240 {
+            for _ in 0..<3 {
+                let value = (0..<1024).map { _ in random.next() }.withUnsafeBytes { Array($0) }
+                _ = world.ask(leader, .put(PutRequest(key: Bytes("a"), value: Bytes(value))))
+            }
+            commits.append((world[leader].status.published.applied, world.now))
+            world.run(milliseconds: 100)
+        }
+        let applied = world[sick].status.published.applied
+        let missing = try #require(commits.first { $0.index > applied })
+        #expect((6500...8000).contains(world.now - missing.time) && closings(in: world) == 1)
+    }
+
     @Test("the back-off of a leader that fails every 30 s grows, and a long pause resets it")
     func leaderBackoff() {
         var backoff = LeaderBackoff()
