@@ -16,8 +16,8 @@ final class AppendAdmission: ReplicaPart {
     /// Nil while this member leads.
     private(set) var follower: FollowerState? = FollowerState()
     private var stallDetector = StallDetector()
-    /// When this member last refused entries because its disk was behind or full.
-    private(set) var lastRefusal: Tick?
+    /// When this member last held entries back: it refused them, or its unsaved ones used up the leader's window.
+    private(set) var lastBackPressure: Tick?
 
     init(
         _ context: ReplicaContext, saver: LogSaver, resources: ResourceMonitor,
@@ -46,8 +46,12 @@ final class AppendAdmission: ReplicaPart {
         guard !saver.saves.isFull, !resources.waitsForPageMemory(),
             log.space.canAccept(ReplicaLimits.logReserveBytes + bytes)
         else {
-            lastRefusal = now
+            lastBackPressure = now
             return false
+        }
+        // Entries are acknowledged only after their fsync, so the leader usually stops before this member refuses any.
+        if saver.saves.byteCount >= settings.memory.replicationWindowBytes / 2 {
+            lastBackPressure = now
         }
         follower?.noteAccepted()
         return true

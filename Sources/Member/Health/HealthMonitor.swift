@@ -189,10 +189,10 @@ final class HealthMonitor: ReplicaPart {
     /// See `DiversionPolicy.update`; it follows from the symptoms, because a state shows only one of them.
     private var diversionWait: UInt64? {
         let timeout = settings.requestTimeoutMilliseconds
-        // A member that refuses entries is held back by its own disk, not by its link.
-        let isRefusing = admission.lastRefusal.map { now.since($0) < timeout } ?? false
+        // A member that holds entries back is limited by its own disk or memory, not by its link.
+        let holdsBack = admission.lastBackPressure.map { now.since($0) < timeout } ?? false
         let isCatchingUp =
-            !health.turnsClientsAway && !isRefusing
+            !health.turnsClientsAway && !holdsBack
             && time.since(min(logProgress.time, leaderContact)) < timeout
         let isOverdue = staleness >= (isCatchingUp ? HealthLimits.catchUpTimeouts : 1) * timeout
         if isOverdue || status.threads.isReadBlocked || isOutOfSpace { return 0 }
