@@ -25,7 +25,8 @@ add_host() { # NUMBER
   until process=$(pgrep -P $!) && on_it systemctl is-system-running --wait >/dev/null 2>&1; do sleep 0.1; done
   HOSTS[$name]=$process
   if [ "$1" = 1 ]; then
-    nsenter -t "$process" -n ip link add $link type bridge
+    # Without a MAC address of its own, the bridge would change it as hosts are added.
+    nsenter -t "$process" -n ip link add $link address 02:00:00:00:00:01 type bridge
   else
     nsenter -t "${HOSTS[n1]}" -n ip link add "$name" master $link up type veth peer name $link netns "$process"
   fi

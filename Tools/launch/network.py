@@ -45,7 +45,9 @@ class Network:
         self.slowed_inbound: set[int] = set()
         self.unplugged: set[int] = set()
         self._sweep()
-        _ip("link", "add", self.bridge, "type", "bridge")
+        # Without a MAC address of its own, a bridge takes the lowest of its ports'. A new node could then make it
+        # unreachable for the others, until their ARP entries expire.
+        _ip("link", "add", self.bridge, "address", f"02:00:00:00:00:{self.number:02x}", "type", "bridge")
         _ip("addr", "add", f"198.18.{self.number}.254/24", "dev", self.bridge)
         _ip("link", "set", self.bridge, "up")
 
