@@ -186,7 +186,8 @@ def main() -> None:
     given.folder.mkdir(parents=True, exist_ok=True)
     nodes = [Node(given, number) for number in range(1, SIZE + 1)]
     if busy := [node.url for node in nodes if node.answers()]:
-        sys.exit(f"cluster: already in use: {', '.join(busy)}; choose other ports with --port")
+        sys.exit(f"cluster: already in use: {', '.join(busy)}; stop any member that you have restarted by hand, "
+                 "or choose other ports with --port")
     initialize(given, nodes)
     ended = threading.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
