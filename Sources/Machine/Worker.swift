@@ -9,9 +9,10 @@ package final class Worker: @unchecked Sendable {
     private let name: String
     private let monitor = Monitor()
     private let changed = MonitorCondition()
-    private var thread: SystemThread?
+    private var next: (@Sendable () -> Void)?
+    private var hasStarted = false
+    private var isRunning = false
     private var isWoken = false
-    private var hasEnded = false
 
     /// Triggered by `cancel`, for the job's blocking calls, and for pauses that no wake-up may shorten.
     package let stopping = StopSignal()
@@ -23,16 +24,36 @@ package final class Worker: @unchecked Sendable {
 
     /// Runs `job` on a new thread; later calls do nothing, so a job can be started whenever it is needed.
     package func start(_ job: @escaping @Sendable () -> Void) {
+        let isFirst = monitor.withLock {
+            defer { hasStarted = true }
+            return !hasStarted
+        }
+        if isFirst { run(job) }
+    }
+
+    /// Runs `job` after the current one, or else on a new thread, which ends when no job is left.
+    ///
+    /// It replaces a job that has not begun yet.
+    package func run(_ job: @escaping @Sendable () -> Void) {
         monitor.withLock {
-            guard thread == nil else { return }
-            thread = SystemThread(name) { [self] in
-                job()
-                monitor.withLock {
-                    hasEnded = true
-                    changed.broadcast()
-                }
+            next = job
+            guard !isRunning else { return }
+            isRunning = true
+            _ = SystemThread(name) { [self] in
+                while runNext() {}
             }
         }
+    }
+
+    /// Returns false if there is no job; by then, whatever the previous one has captured is released.
+    private func runNext() -> Bool {
+        let job = monitor.withLock {
+            isRunning = next != nil
+            if !isRunning { changed.broadcast() }
+            return next.take()
+        }
+        job?()
+        return job != nil
     }
 
     /// Runs `step` at once, and again after each wake-up or the milliseconds that it returns, until it is canceled.
@@ -71,13 +92,10 @@ package final class Worker: @unchecked Sendable {
     /// Its thread then ends whenever the job does.
     @discardableResult
     package func join(withinMilliseconds limit: UInt64 = .max) -> Bool {
-        let (isOver, started) = monitor.withLock {
-            sleep(milliseconds: limit) { thread == nil || hasEnded }
-            return (thread == nil || hasEnded, thread)
+        monitor.withLock {
+            sleep(milliseconds: limit) { !isRunning }
+            return !isRunning
         }
-        // The thread releases what the job has captured only as it exits.
-        if isOver { started?.join() }
-        return isOver
     }
 
     /// Cancels and joins; only a job that must not run beside its successor goes without a limit.

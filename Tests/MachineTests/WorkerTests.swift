@@ -20,6 +20,22 @@ import Testing
         #expect(runs.load(ordering: .relaxed) == 1)
     }
 
+    @Test(
+        "a job that is given during another one runs after it, and so does one that is given later")
+    func furtherJobs() {
+        let worker = Worker("test")
+        let order = Mutex<[Int]>([])
+        worker.run {
+            worker.run { order.withLock { $0.append(0) } }
+            worker.run { order.withLock { $0.append(2) } }
+            order.withLock { $0.append(1) }
+        }
+        #expect(worker.join(withinMilliseconds: Self.patienceMilliseconds))
+        worker.run { order.withLock { $0.append(3) } }
+        #expect(worker.join(withinMilliseconds: Self.patienceMilliseconds))
+        #expect(order.withLock { $0 } == [1, 2, 3])
+    }
+
     @Test("a stop ends a wait without a deadline, and a worker that never started")
     func stop() {
         let worker = Worker("test")

@@ -95,11 +95,12 @@ final class ArchiveThread: @unchecked Sendable {
     /// Starts the thread, unless the member neither writes an archive nor has one to monitor; call it again whenever
     /// the cluster's records change.
     func startIfNeeded(_ record: ArchiveRecord) {
-        guard archiver != nil || record.expectsArchive || isExpected else { return }
-        worker.start { [self] in
-            if let archiver { run(archiver) } else { runWithoutArchiver() }
+        if archiver != nil {
+            worker.start { [self] in if let archiver { run(archiver) } }
+        } else if record.expectsArchive || isExpected {
+            worker.run { [self] in runWithoutArchiver() }
+            worker.wake()
         }
-        if archiver == nil { worker.wake() }
     }
 
     private var isExpected: Bool { metrics.monitor.withLock { $0.isExpected } }
@@ -129,7 +130,8 @@ final class ArchiveThread: @unchecked Sendable {
                     """, metadata: ["archive": "\(record.location)"])
             }
             hasWarned = isLeadingWithoutArchive
-            pause = isExpected ? pollMilliseconds : .max
+            guard isExpected else { return }
+            pause = pollMilliseconds
         }
     }
 
