@@ -107,7 +107,7 @@ let package = Package(
         .target(
             name: "Transport",
             dependencies: [
-                "Calls", "Formatting", "COpenSSL", "CNGHTTP2", "CChecksum", "CZlib",
+                "Calls", "Formatting", "COpenSSL", "CNGHTTP2", "CChecksum", "CProcess", "CZlib",
                 .product(name: "DequeModule", package: "swift-collections"),
                 .product(name: "NIOCore", package: "swift-nio"),
                 .product(name: "NIOPosix", package: "swift-nio"),

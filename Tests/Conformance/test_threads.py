@@ -11,7 +11,7 @@ import pytest
 
 from auth import ROOT_PASSWORD, guarded
 from client import Client
-from cluster import wait_until
+from cluster import Cluster, wait_until
 from migration import martlet
 from server import Server
 
@@ -33,15 +33,27 @@ def threads(server):
     return found
 
 
-def test_threads_have_the_documented_names_and_begin_with_their_feature(tmp_path):
-    documented = set(re.findall("`([^`]+)`", ARCHITECTURE.read_text().split("## Threads")[1].split("\n## ")[0]))
+def documented_names():
+    return set(re.findall("`([^`]+)`", ARCHITECTURE.read_text().split("## Threads")[1].split("\n## ")[0]))
+
+
+def test_threads_have_the_documented_names_and_begin_and_end_with_their_feature(tmp_path):
     with guarded(f"--martlet-backup-dir={tmp_path}") as (_, server):
         at = [f"--endpoints={server.url}", f"--user=root:{ROOT_PASSWORD}"]
         assert not {"archive", "standby", "certificates", "SQL"} & set(threads(server))
         martlet("config", "set", "backup-continuous=true", *at)
         martlet("shell", *at, stdin="SELECT 1;\n")
         wait_until(lambda: {"archive", "SQL"} <= set(threads(server)), "their threads start")
-        wait_until(lambda: set(threads(server)) <= documented, "all threads have their names")
+        wait_until(lambda: set(threads(server)) <= documented_names(), "all threads have their names")
+        martlet("config", "set", "backup-continuous=false", "--yes", *at)
+        wait_until(lambda: "archive" not in threads(server), "the archive's thread ends")
+
+
+def test_threads_have_the_documented_names_after_an_election():
+    with Cluster(3) as cluster:
+        cluster.members[cluster.leader()].kill()
+        leader = cluster.members[cluster.leader()]
+        wait_until(lambda: set(threads(leader)) <= documented_names(), "all threads have their names")
 
 
 def test_writes_do_not_wake_the_reader_of_the_records():

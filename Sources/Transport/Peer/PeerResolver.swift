@@ -3,6 +3,7 @@
 // getaddrinfo blocks while name servers are unresponsive. Each lookup therefore has its own thread, so that an
 // unresponsive DNS zone delays only the connections to members in that zone.
 
+internal import CProcess
 import Dispatch
 import Glibc
 import NIOCore
@@ -80,7 +81,10 @@ package final class PeerResolver: Sendable {
         }
         guard startsLookup else { return }
         // A new serial queue gets its own thread while it has work.
-        DispatchQueue(label: "martlet.names").async { self.runLookups(from: host) }
+        DispatchQueue(label: "martlet.names").async {
+            process_name_thread("name lookup")
+            self.runLookups(from: host)
+        }
     }
 
     private func removeWaiter(_ host: String, _ promise: EventLoopPromise<[SocketAddress]>) {

@@ -3,9 +3,9 @@
 // Only reports depend on the file, so an error in reading or writing it never stops a member.
 
 internal import Diagnostics
-internal import Dispatch
 internal import Etcd
 internal import Logging
+internal import Machine
 internal import Member
 internal import Raft
 internal import Storage
@@ -17,7 +17,7 @@ final class LeaderChangeFile: Sendable {
     private let identity: Identity
     private let logger: Logger
     private let unsaved = Mutex<[LeaderChange]?>(nil)
-    private let queue = DispatchQueue(label: "martlet.leader-changes")
+    private let worker = Worker("leader changes")
 
     init(in directory: DataDirectory, of identity: Identity, logger: Logger) {
         path = "\(directory.path)/\(FileName.leaderChanges)"
@@ -41,11 +41,15 @@ final class LeaderChangeFile: Sendable {
     /// Saves the changes after a pause, so that the fsync does not delay the new leader's first commit.
     func save(_ changes: [LeaderChange]) {
         unsaved.withLock { $0 = changes }
-        queue.asyncAfter(deadline: .now() + .milliseconds(250)) { self.write() }
+        let due = MonotonicClock.nanoseconds + 250_000_000
+        worker.run { [self] in
+            _ = worker.stopping.pause(until: due)
+            write()
+        }
     }
 
     /// Finishes any pending write.
-    func flush() { queue.sync { write() } }
+    func flush() { worker.stop() }
 
     private func write() {
         guard let changes = unsaved.withLock({ $0.take() }) else { return }
