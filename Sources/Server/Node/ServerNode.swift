@@ -246,6 +246,7 @@ final class ServerNode {
             checkpointer.start()
             memoryMonitor.start()
             observer.restartChecker.start()
+            observer.leaderChangeFile.start()
             observer.startEvents()
             startFollowers()
         case .confirm:
@@ -307,7 +308,7 @@ final class ServerNode {
         observer.restartChecker.stop()
         for step in StopStep.order { perform(step, restarts: restarts) }
         preloader.stop()
-        observer.leaderChangeFile.flush()
+        observer.leaderChangeFile.stop()
         observer.events.stop(
             because: status.raft.hasFailed
                 ? "stopped after a storage error"

@@ -19,6 +19,8 @@ final class LeaderChangeFile: Sendable {
     private let unsaved = Mutex<[LeaderChange]?>(nil)
     private let worker = Worker("leader changes")
 
+    private static let pauseNanoseconds: UInt64 = 250_000_000
+
     init(in directory: DataDirectory, of identity: Identity, logger: Logger) {
         path = "\(directory.path)/\(FileName.leaderChanges)"
         disk = directory.disk
@@ -38,18 +40,27 @@ final class LeaderChangeFile: Sendable {
         return saved.leaderChanges
     }
 
-    /// Saves the changes after a pause, so that the fsync does not delay the new leader's first commit.
-    func save(_ changes: [LeaderChange]) {
-        unsaved.withLock { $0 = changes }
-        let due = MonotonicClock.nanoseconds + 250_000_000
-        worker.run { [self] in
-            _ = worker.stopping.pause(until: due)
-            write()
+    func start() {
+        worker.start { [self] in
+            while worker.wait(),
+                worker.stopping.pause(until: MonotonicClock.nanoseconds + Self.pauseNanoseconds)
+            {
+                write()
+            }
         }
     }
 
+    /// Saves the changes after a pause, so that the fsync does not delay the new leader's first commit.
+    func save(_ changes: [LeaderChange]) {
+        unsaved.withLock { $0 = changes }
+        worker.wake()
+    }
+
     /// Finishes any pending write.
-    func flush() { worker.stop() }
+    func stop() {
+        worker.stop()
+        write()
+    }
 
     private func write() {
         guard let changes = unsaved.withLock({ $0.take() }) else { return }
