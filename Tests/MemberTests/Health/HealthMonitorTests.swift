@@ -154,7 +154,7 @@ import Testing
         }
         let applied = world[sick].status.published.applied
         let missing = try #require(commits.first { $0.index > applied })
-        #expect(closings(in: world) > 0)
+        #expect(closings(in: world) == 1)
         #expect((6500...8000).contains(world.now - missing.time))
     }
 
