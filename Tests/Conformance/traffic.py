@@ -1,6 +1,7 @@
 """traffic.py: clients that write, read and renew a lock's lease, and of whose requests none may fail.
 
 Belongs here: their threads and the final check. Never here: clients that expect faults (test_forwarding_history.py).
+Like etcd's own client, they repeat a request that was refused because users changed while it was under way.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import Any
 
 from client import Client
 from cluster import wait_until
+from guarded_cluster import settled
 
 LOCK_SECONDS = 30
 
@@ -27,8 +29,8 @@ class Traffic:
         self.calls: list[tuple[float, float]] = []
         self.written: dict[bytes, int] = {}
         self.numbers = itertools.count()
-        self.lease = clients[0].grant(LOCK_SECONDS).ID
-        clients[0].put(b"/lock", lease=self.lease)
+        self.lease = settled(lambda: clients[0].grant(LOCK_SECONDS)).ID
+        settled(lambda: clients[0].put(b"/lock", lease=self.lease))
 
     def __enter__(self) -> Traffic:
         self.stream = self.clients[-1].keepalive()
@@ -48,8 +50,8 @@ class Traffic:
 
     def _write(self, client: Client) -> None:
         key = b"/traffic/%d" % next(self.numbers)
-        self.written[key] = client.put(key).header.revision
-        assert client.get(key).mod_revision == self.written[key]
+        self.written[key] = settled(lambda: client.put(key)).header.revision
+        assert settled(lambda: client.get(key)).mod_revision == self.written[key]
 
     def repeat(self, call: Callable[[], object]) -> None:
         def run() -> None:
@@ -66,14 +68,14 @@ class Traffic:
     def progress(self) -> None:
         count = len(self.written)
         wait_until(lambda: self.failures or len(self.written) > count + 20, "more writes")
-        assert not self.failures
+        assert not self.failures, self.failures
 
     def slowest(self, since: float) -> float:
         return max(end - start for start, end in self.calls if end >= since)
 
     def verify(self, client: Client) -> None:
         """Every write must be there exactly once, with its revision, and so must the lock."""
-        assert not self.failures
+        assert not self.failures, self.failures
         found = client.prefix(b"/traffic/").kvs
         assert {kv.key: kv.create_revision for kv in found if kv.version == 1} == self.written
         assert client.get(b"/lock").lease == self.lease
