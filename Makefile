@@ -222,14 +222,14 @@ unit-build: setup
 unit-run:
 	@Tools/unit.sh $(firstword $(UNIT)) $(SPEED)
 
-# Every test runs once. Those that assert a wall-clock limit run separately and serially, because a process that shares
-# two cores with seven other tests can miss any limit.
+# Every test runs once. Those that assert a wall-clock limit run separately, and only two at a time, because a process
+# that shares two cores with seven other tests can miss any limit.
 conformance: conformance-ready
 	@$(MAKE) --no-print-directory --keep-going -j1 conformance-parallel conformance-timed
 
 # The seed is printed first, so that a run that is killed shows it too.
 conformance-parallel: SELECTION = -m 'not timed$(if $(SPEED), and $(SPEED))' -n $(JOBS) --dist worksteal
-conformance-timed: SELECTION = -m 'timed'
+conformance-timed: SELECTION = -m 'timed' -n 2 --dist worksteal
 conformance-parallel conformance-timed:
 	@export MARTLET_CRASH_SEED=$${MARTLET_CRASH_SEED:-$$SRANDOM}; \
 	echo "The kill -9 tests run with MARTLET_CRASH_SEED=$$MARTLET_CRASH_SEED."; \

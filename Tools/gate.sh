@@ -54,16 +54,16 @@ quick() {
 }
 
 # The scheduling policy SCHED_IDLE yields the processor to any other process at once.
-simulate() { stage unit-build chrt --idle 0 && stage unit-run chrt --idle 0; }
+when_idle() { for target in testbed unit-build unit-run; do stage $target chrt --idle 0 || return; done; }
 
-# A whole-module build often uses only one core, and the timed tests mostly wait, so the simulator runs beside both.
+# The timed tests mostly wait, so the testbed and the simulator are built, and the simulator runs, beside them.
 slow() {
-  start_background simulate
-  stage testbed
+  stage build
   make --no-print-directory conformance-tools
+  start_background when_idle
   stage conformance-timed || failed=1
-  stage conformance-parallel || failed=1
   finish_background || failed=1
+  stage conformance-parallel || failed=1
 }
 
 swift package resolve
