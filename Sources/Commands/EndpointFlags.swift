@@ -158,7 +158,7 @@ struct EndpointFlags {
                 ? EndpointURL(valid: "unix://\(member.path(url.host))") ?? url
                 : EndpointURL(scheme: .http, host: isAny ? "127.0.0.1" : url.host, port: url.port)
         }
-        urls = [plain ?? advertised].compactMap { $0 }
+        urls = [plain ?? Self.loopbackURL(of: settings, member) ?? advertised].compactMap { $0 }
         if tls.trustedCAFile.isEmpty { tls.trustedCAFile = member.path(settings.trustedCAFile) }
         let folder =
             settings.caDirectory.isEmpty ? nil : CAFolder(member.path(settings.caDirectory))
@@ -190,6 +190,19 @@ struct EndpointFlags {
             return EndpointURL(
                 scheme: advertised.scheme, host: host, port: advertised.port + peerPort - own.port)
         }
+    }
+
+    /// Nil unless the member is behind a NAT, whose public address may not lead back to it.
+    private static func loopbackURL(of settings: Configuration, _ member: LocalMember)
+        -> EndpointURL?
+    {
+        guard let advertised = settings.advertiseClientURLs.first,
+            let listening = settings.listenClientURLs.first, listening.host == "0.0.0.0",
+            !settings.caDirectory.isEmpty, HostAddresses.isRemote(advertised.host),
+            readableCertificates(in: member.path(settings.certFile)).first?.isFor("127.0.0.1")
+                == true
+        else { return nil }
+        return EndpointURL(scheme: .https, host: "127.0.0.1", port: listening.port)
     }
 
     private static func promptForPassword(of name: String) -> String {

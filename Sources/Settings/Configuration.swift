@@ -156,6 +156,7 @@ package struct Configuration: Sendable, Equatable {
     // Auth.
     package var authToken = AuthTokenSetting.simple
     package var bcryptCost = 0
+    var setsMemberLocalAddress = false
     package var authTokenTTLSeconds = 0
     /// Whether Status and MemberList are allowed without authentication.
     package var allowsAnonymousStatus = false

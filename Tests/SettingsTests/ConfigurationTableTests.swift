@@ -202,8 +202,7 @@ import Testing
             "--watch-progress-notify-interval=5s")
         #expect(loaded.configuration.listenMetricsURLs.map(\.port) == [2381])
         #expect(loaded.configuration.peerTLS.requiresCertificate)
-        // The gate is always on.
-        #expect(loaded.warnings.count == 1, "\(loaded.warnings)")
+        #expect(loaded.warnings.isEmpty, "\(loaded.warnings)")
     }
 
     @Test("Debian and Bitnami: their variables are taken")

@@ -291,6 +291,20 @@ import Transport
         #expect(configurationError("--feature-gates=CompactHashCheck=on") != nil)
     }
 
+    @Test(
+        "feature gates: SetMemberLocalAddr takes the first peer address that others can reach",
+        arguments: [
+            ("SetMemberLocalAddr=true", "10.0.0.4"), ("AllAlpha=true", "10.0.0.4"),
+            ("SetMemberLocalAddr=false,AllAlpha=true", nil), ("AllBeta=true", nil),
+        ])
+    func localAddress(gates: String, source: String?) throws {
+        let loaded = try loadConfiguration(
+            "--feature-gates=\(gates)",
+            "--initial-advertise-peer-urls=http://n1:2380,http://127.0.0.1:2380,http://10.0.0.4:2380"
+        )
+        #expect(loaded.configuration.peerSourceAddress == source)
+    }
+
     @Test("listeners: HTTP moves away, except from a URL that appears in both lists")
     func listeners() throws {
         let configuration = try loadConfiguration(

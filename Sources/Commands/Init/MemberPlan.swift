@@ -12,6 +12,8 @@ struct MemberPlan: Equatable {
     let peer: EndpointURL
     /// Nil if the member's settings have no metrics URL.
     let metricsPort: Int?
+    /// Whether the address is that of a router which forwards the ports to the member's host.
+    var isBehindNAT = false
 
     static let syntax = "NAME=HOST[:PORT]"
     /// The longest common name that a certificate can have.
@@ -105,8 +107,11 @@ struct MemberPlan: Equatable {
     /// The hosts that the member's certificate must cover.
     var hosts: [String] {
         // Connections to any loopback address come from 127.0.0.1, and peers check the source address.
-        [client.host, peer.host] + (isLoopback ? ["127.0.0.1"] : [])
+        // Commands on a host behind a NAT use that address too, because its public one may not lead back.
+        [client.host, peer.host] + (isLoopback || isBehindNAT ? ["127.0.0.1"] : [])
     }
+
+    var listeningHost: String { peer.isBindable && !isBehindNAT ? peer.host : "0.0.0.0" }
 
     /// The value of ETCD_MARTLET_MEMBERS.
     static func list(_ members: [MemberPlan]) -> String {
@@ -118,7 +123,7 @@ struct MemberPlan: Equatable {
     /// - Parameter token: distinguishes the cluster's ID from those of other clusters at the same addresses.
     func settings(among members: [MemberPlan], token: String) -> String {
         func listening(_ scheme: EndpointURL.Scheme, _ port: Int) -> EndpointURL {
-            EndpointURL(scheme: scheme, host: peer.isBindable ? peer.host : "0.0.0.0", port: port)
+            EndpointURL(scheme: scheme, host: listeningHost, port: port)
         }
         return """
             # The settings of the member \(name). martlet.service reads them from /etc/martlet/martlet.env, and relative

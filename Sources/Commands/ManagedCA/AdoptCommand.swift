@@ -173,6 +173,7 @@ enum AdoptCommand {
         _ endpoints: EndpointFlags
     ) throws(CommandError) -> CARecord {
         var record = CARecord.empty
+        record.sharedHosts = try folder.sharedHosts()
         for holder in holders {
             let certificate = try refusingOnError {
                 try Certificate.first(in: folder.certificateFile(of: holder))

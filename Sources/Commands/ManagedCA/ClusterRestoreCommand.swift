@@ -124,7 +124,7 @@ enum ClusterRestoreCommand {
         try JoinCommand.checkNoData(on: host, node, configuration, mayBeUnfinished: true)
         let plan = try host.plan(flags, name: configuration.name, detected: HostAddresses.reachable)
         try host.checkPorts(of: plan, besides: configuration)
-        let hosts = plan.hosts + (try InitCommand.hosts(flags))
+        let shared = try InitCommand.hosts(flags)
         let lost = try LostCluster(flags: flags, source: source)
         guard !lost.record.ca.isEmpty else {
             throw .refused(
@@ -165,11 +165,11 @@ enum ClusterRestoreCommand {
             try host.folder.add(secrets)
             try host.folder.store(config.backup)
             if replaces {
-                try keepCA(of: lost.record, for: plan, in: host.folder)
+                try keepCA(of: lost, for: plan, sharing: shared, in: host.folder)
             } else {
-                _ = try CreateCommand.createCA(for: plan, in: host.folder)
+                _ = try CreateCommand.createCA(for: plan, sharing: shared, in: host.folder)
             }
-            try host.folder.renew(name: plan.name, hosts: hosts)
+            try host.folder.renew(name: plan.name, hosts: plan.hosts)
             try host.write(settings: settings)
         }
         Console.printLine(
@@ -222,22 +222,13 @@ enum ClusterRestoreCommand {
         return (config, secrets)
     }
 
-    /// Only this host is in the record, so that no former one can fetch a key or join.
-    private static func keepCA(of lost: RecoveryRecord, for plan: MemberPlan, in folder: CAFolder)
-        throws(CommandError)
-    {
-        var record = lost.ca
-        try folder.add(keys: lost.caKeys, among: record.authorities.map(\.pin))
-        let pin = try folder.key(of: .member).publicKey.pin
-        record.timeline = 0
-        record.generation = record.generation + 1
-        record.hosts = [
-            .with {
-                $0.name = plan.name
-                $0.pin = pin
-            }
-        ]
-        try folder.follow(record)
+    private static func keepCA(
+        of lost: LostCluster, for plan: MemberPlan, sharing hosts: [String], in folder: CAFolder
+    ) throws(CommandError) {
+        var record = lost.record.ca
+        try folder.add(keys: lost.record.caKeys, among: record.authorities.map(\.pin))
+        record.generation += 1
+        try folder.found(record, as: plan.name, sharing: hosts)
     }
 
     private static func build(

@@ -62,7 +62,7 @@ enum CreateCommand {
         }
         let old = node.path(configuration.dataDirectory)
         let plan = try host.plan(flags, name: configuration.name, detected: HostAddresses.reachable)
-        let hosts = plan.hosts + (try InitCommand.hosts(flags))
+        let shared = try InitCommand.hosts(flags)
         guard WallClock.secondsSince1970 >= ManagedCA.earliestPlausibleTime else {
             throw .refused("the clock of this host is years behind: set it, and try again")
         }
@@ -109,8 +109,8 @@ enum CreateCommand {
             if hasStore {
                 _ = try StoppedStore(old, writes: false, logFolder: configuration.logFolder)
             }
-            let ca = try createCA(for: plan, in: host.folder)
-            try host.folder.renew(name: plan.name, hosts: hosts)
+            let ca = try createCA(for: plan, sharing: shared, in: host.folder)
+            try host.folder.renew(name: plan.name, hosts: plan.hosts)
             if !hasStore { try LocalStore.bootstrap(plan, in: target, token: ca) }
             try host.write(settings: settings)
         }
@@ -145,8 +145,8 @@ enum CreateCommand {
     }
 
     /// Returns the CA's pin; one that exists is kept, because clients may have its certificates.
-    static func createCA(for plan: MemberPlan, in folder: CAFolder) throws(CommandError)
-        -> String
+    static func createCA(for plan: MemberPlan, sharing hosts: [String], in folder: CAFolder)
+        throws(CommandError) -> String
     {
         var record = try folder.record()
         guard record.hosts.count <= 1 else {
@@ -159,16 +159,7 @@ enum CreateCommand {
             record.authorities = [ca.authority]
             record.generation = 1
         }
-        let pin = try folder.key(of: .member).publicKey.pin
-        // Timeline 0 says that this member has not served yet.
-        record.timeline = 0
-        record.hosts = [
-            .with {
-                $0.name = plan.name
-                $0.pin = pin
-            }
-        ]
-        try folder.follow(record)
+        try folder.found(record, as: plan.name, sharing: hosts)
         return record.authorities[0].pin
     }
 

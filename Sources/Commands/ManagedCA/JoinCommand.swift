@@ -43,6 +43,7 @@ enum JoinCommand {
         let host = try ManagedHost(flags)
         let deadline = try flags.deadline(after: "wait")
         if try host.isManaged(), try isAdmitted(host, presenter) {
+            try host.checkIsNoClone()
             try host.checkUnchanged(flags)
             Console.printLine("This host has been admitted already.")
         } else {
@@ -98,7 +99,7 @@ enum JoinCommand {
             throw .refused("\(host.folder.path) has the CA of another cluster: move it away")
         }
         try checkNoData(on: host, node, configuration)
-        let source = try presenter.connect().localAddress
+        let source = try presenter.connect().localAddress.map(HostAddresses.lasting)
         let plan = try host.plan(
             flags, name: configuration.name, detected: [source].compactMap { $0 })
         let hosts = plan.hosts + (try InitCommand.hosts(flags))

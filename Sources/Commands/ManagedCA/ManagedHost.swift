@@ -195,9 +195,10 @@ struct ManagedHost {
                     : "this host has several addresses (\(detected.joined(separator: ", ")))")
                     + ": name the one for the cluster with --address")
         }
-        let plan = try MemberPlan(
+        var plan = try MemberPlan(
             "\(name)=\(flags.isGiven("address") ? flags.text("address") : detected[0])")
         try InitCommand.check([plan])
+        plan.isBehindNAT = HostAddresses.isRemote(plan.peer.host)
         return plan
     }
 
@@ -222,7 +223,7 @@ struct ManagedHost {
         guard HostAddresses.resolves(plan.peer.host) else {
             throw .refused("--address: the name \(plan.peer.host) cannot be resolved")
         }
-        let host = plan.peer.isBindable ? plan.peer.host : "0.0.0.0"
+        let host = plan.listeningHost
         let own = (running.listenClientURLs + running.listenPeerURLs + running.listenMetricsURLs)
             .map(\.port)
         for port in [plan.client.port, plan.peer.port, plan.metricsPort ?? 0] {
@@ -233,6 +234,32 @@ struct ManagedHost {
                 "cannot listen on port \(port) of \(host): \(reason). Check --address, and that the port is free"
             )
         }
+        guard plan.isBehindNAT else { return }
+        Console.printLine(
+            "\(plan.peer.host) is not an address of this host, so the member listens on all that it has. A NAT must "
+                + "forward the ports \(plan.client.port) and \(plan.peer.port) to it.")
+    }
+
+    /// Refuses a host that has the files of a member whose address is another host's.
+    func checkIsNoClone() throws(CommandError) {
+        let configuration = try member().configuration
+        guard let listening = configuration.listenPeerURLs.first,
+            let advertised = configuration.initialAdvertisePeerURLs.first,
+            let pin = try folder.record().memberIssuer?.pin
+        else { return }
+        func responds(at host: String, port: Int) -> Bool {
+            JoinConnection.hasMember(host: host, port: port, pin: pin)
+        }
+        let isElsewhere =
+            ["0.0.0.0", "::"].contains(listening.host)
+            ? responds(at: advertised.host, port: advertised.port)
+                && !responds(at: "127.0.0.1", port: listening.port)
+            : HostAddresses.obstacle(host: listening.host, port: 0) != nil
+        guard isElsewhere else { return }
+        throw .refused(
+            "this host has the files of the member \(configuration.name), but not its address \(advertised.host). If it "
+                + "is a clone, stop its member, move \(settingsFile), \(folder.path) and its data directory away, and "
+                + "run this command again")
     }
 
     // MARK: the service

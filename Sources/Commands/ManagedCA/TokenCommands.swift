@@ -6,6 +6,7 @@ internal import Formatting
 internal import Machine
 internal import Member
 internal import Offline
+internal import Transport
 
 enum TokenCommands {
     static let all = [create, list, revoke]
@@ -31,7 +32,12 @@ enum TokenCommands {
     private static func createOne(_ flags: CommandFlags) throws(CommandError) {
         let seconds = try flags.seconds("ttl", in: 1...CARecord.tokenSecondsMax)
         let uses = try flags.integer("uses", in: 1...Int64(ClusterLimits.membersMax))
-        try invite(uses, seconds: seconds, by: try CAClient(flags), format: try OutputFormat(flags))
+        let format = try OutputFormat(flags)
+        let endpoints = try EndpointFlags(flags)
+        let targets = endpoints.addingGuessedURLs.urls.map(endpoints.target)
+        var startup = Startup()
+        while !targets.contains(where: \.acceptsConnections), startup.pause() {}
+        try invite(uses, seconds: seconds, by: CAClient(endpoints), format: format)
     }
 
     /// Creates a token, and prints the command that uses it.

@@ -49,16 +49,23 @@ struct TokenPresenter {
 
     /// Connects to the first member, beginning with the one at `start`, that has the token's CA.
     func connect(from start: Int = 0) throws(CommandError) -> JoinConnection {
-        var reasons: [String] = []
-        for offset in addresses.indices {
-            let (host, port) = addresses[(start + offset) % addresses.count]
-            do throws(ClientError) {
-                return try JoinConnection(host: host, port: port, pin: token.pin)
-            } catch {
-                reasons.append(Self.explain(error, at: "port \(port) of \(host)"))
+        var startup = Startup()
+        while true {
+            var reasons: [String] = []
+            var isClosed = false
+            for offset in addresses.indices {
+                let (host, port) = addresses[(start + offset) % addresses.count]
+                do throws(ClientError) {
+                    return try JoinConnection(host: host, port: port, pin: token.pin)
+                } catch {
+                    reasons.append(Self.explain(error, at: "port \(port) of \(host)"))
+                    isClosed = isClosed || error.fault == .refused
+                }
+            }
+            guard isClosed, startup.pause() else {
+                throw .refused(RowText.line(reasons.joined(separator: "; ")))
             }
         }
-        throw .refused(RowText.line(reasons.joined(separator: "; ")))
     }
 
     private static func explain(_ error: ClientError, at place: String) -> String {
@@ -90,6 +97,8 @@ struct TokenPresenter {
         while true {
             let connection = try connect(from: attempts)
             request.clock = WallClock.secondsSince1970
+            request.source =
+                HostAddresses.isOwn(plan.peer.host) ? connection.localAddress ?? "" : ""
             var isFinal = false
             var reason = "the member has not loaded the CA's key yet"
             do throws(ClientError) {

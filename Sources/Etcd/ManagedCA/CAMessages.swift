@@ -110,6 +110,8 @@ package struct JoinRequest: FieldMessage, Hashable {
     package var replaces = ""
     /// The host's clock, in seconds since 1970.
     package var clock: Int64 = 0
+    /// The address from which the host connects, if it also has the address in `peerURL`.
+    package var source = ""
 
     package static var empty: Self { Self() }
 
@@ -121,6 +123,7 @@ package struct JoinRequest: FieldMessage, Hashable {
         try fields.field(4, &signingRequest)
         try fields.field(5, &replaces)
         try fields.field(6, &clock)
+        try fields.field(7, &source)
     }
 }
 

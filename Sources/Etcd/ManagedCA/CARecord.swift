@@ -119,6 +119,8 @@ package struct CARecord: FieldMessage, Hashable {
     package var hosts: [Host] = []
     package var tokens: [Token] = []
     package var clients: [Client] = []
+    /// The names and addresses that the certificates of all members cover, such as a load balancer's.
+    package var sharedHosts: [String] = []
 
     /// The common name of the administrator's certificate.
     package static let administrator = "root"
@@ -153,5 +155,6 @@ package struct CARecord: FieldMessage, Hashable {
         try fields.field(6, &hosts)
         try fields.field(7, &tokens)
         try fields.field(8, &clients)
+        try fields.field(9, &sharedHosts)
     }
 }

@@ -28,6 +28,7 @@ extension Configuration {
             minimumVersion: maximum == .tls12 ? .tls12 : .tls13, maximumVersion: maximum,
             cipherSuites: cipherSuites.map(\.openSSLName))
         settings.acceptsJoins = !caDirectory.isEmpty
+        settings.sourceAddress = peerSourceAddress
         return try PeerTLS(settings, report: report)
     }
 }

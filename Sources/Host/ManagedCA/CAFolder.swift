@@ -57,6 +57,24 @@ package struct CAFolder: Sendable {
         try write("ca.record", new.withoutTokens.encoded())
     }
 
+    /// Stores a record in which this host is the only one, so that no former host can fetch a key or join.
+    package func found(_ inherited: CARecord, as name: String, sharing hosts: [String])
+        throws(CommandError)
+    {
+        var record = inherited
+        let pin = try key(of: .member).publicKey.pin
+        // Timeline 0 says that this member has not served yet.
+        record.timeline = 0
+        record.sharedHosts = Set(record.sharedHosts + hosts).sorted()
+        record.hosts = [
+            .with {
+                $0.name = name
+                $0.pin = pin
+            }
+        ]
+        try follow(record)
+    }
+
     // MARK: keys
 
     package func caKeys() throws(CommandError) -> [PrivateKey] {

@@ -101,13 +101,15 @@ package struct ManagedCA {
 extension CAFolder {
     /// Renews the certificates of the member and of its local administrator, if they need it.
     ///
-    /// - Parameter hosts: the names and addresses that the member's certificate must cover.
+    /// - Parameter hosts: the names and addresses that the member's certificate must cover, besides the shared ones.
     /// - Returns: the files that were replaced, and when the next renewal is due, in seconds since 1970.
     @discardableResult
     package func renew(name: String, hosts: [String]) throws(CommandError) -> (
         files: [String], next: Int64
     ) {
-        let ca = try ManagedCA(try record().memberIssuer, in: self)
+        let record = try record()
+        let ca = try ManagedCA(record.memberIssuer, in: self)
+        let hosts = hosts + record.sharedHosts
         var files = [String]()
         var next = Int64.max
         for holder in Holder.allCases {

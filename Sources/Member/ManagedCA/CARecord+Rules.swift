@@ -27,7 +27,10 @@ extension CARecord {
     package mutating func apply(_ request: CARequest, members: [String]) throws(CARefusal) {
         if request.action == .seed { return seed(request.record) }
         guard request.action == .read || !isEmpty else {
-            throw CARefusal("the cluster has no CA yet: finish \"martlet ca adopt\"")
+            // A member that has just started for the first time, or after a restore, is about to seed the record.
+            throw CARefusal(
+                "the cluster has no CA yet: if it is from \"martlet init\", finish \"martlet ca adopt\"",
+                isTransient: true)
         }
         let before = self
         switch request.action {

@@ -113,6 +113,7 @@ extension CAKeeper: CASigner {
             $0.authorities = [authority]
             $0.hosts = given.record.hosts
             $0.clients = given.record.clients
+            $0.sharedHosts = given.record.sharedHosts
         }
     }
 }

@@ -101,7 +101,9 @@ final class JoinService: Sendable {
                 return refuse(
                     outcome.refusal ?? "the leader's response is malformed", isTransient: true)
             }
-            guard response.refusal.isEmpty else { return refuse(response.refusal) }
+            guard response.refusal.isEmpty else {
+                return refuse(response.refusal, isTransient: response.isTransient)
+            }
             logger.info(
                 "admitted a host",
                 metadata: [
@@ -135,11 +137,12 @@ final class JoinService: Sendable {
                     + "synchronize both, and try again")
         }
         let isLocal = address.hasPrefix("127.") || address == "::1"
-        // Members compare a peer's source address with its certificate.
-        guard !url.isBindable || url.host == address || url.isLoopback && isLocal else {
+        // A host with several addresses may connect from another one, but a NAT hides all of them.
+        let isReachable = url.isLoopback ? isLocal : url.host == address || join.source == address
+        guard !url.isBindable || isReachable else {
             throw CARefusal(
-                "this host's connections arrive from \(address), not from \(url.host), so the members would refuse "
-                    + "them. Give --address that address, or a host name")
+                "this host's connections arrive from \(address), so the members may not reach it at \(url.host). "
+                    + "Give --address that address, or a host name")
         }
         return .with {
             $0.action = .admit

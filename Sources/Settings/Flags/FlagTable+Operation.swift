@@ -17,11 +17,10 @@ extension FlagTable {
         corruption checks are always on: members compare database hashes at every log entry, and page \
         checksums are verified on every read
         """
-    private static let gatesAreFixed = """
-        the checks of InitialCorruptCheck and CompactHashCheck are always on (at every log entry and page read), \
-        as are LeaseCheckpoint and LeaseCheckpointPersist. SetMemberLocalAddr, FastLeaseKeepAlive and \
-        PriorityRequest are not implemented. StopGRPCServiceOnDefrag and TxnModeWriteWithSharedBuffer do not \
-        apply to this storage engine
+    private static let gatesHelp = """
+        etcd feature gates, as Name=true,Other=false. With peer TLS, SetMemberLocalAddr makes peer connections \
+        leave from the first IP address in --initial-advertise-peer-urls. The others have no effect: the checks of \
+        InitialCorruptCheck and CompactHashCheck are always on, as are LeaseCheckpoint and LeaseCheckpointPersist.
         """
     private static let leasesAreCheckpointed =
         "lease checkpoints are always on, and always persisted"
@@ -257,10 +256,12 @@ extension FlagTable {
 
     static let integrity: [Flag] = [
         Flag(
-            "feature-gates", default: "", group: .integrity, support: .withoutEffect(gatesAreFixed),
-            value: .custom(FlagValue.listPlaceholder) { text, _ throws(ValueError) in
-                try FeatureGate.validate(text)
-            }, help: "etcd feature gates, as Name=true,Other=false."),
+            "feature-gates", default: "", group: .integrity,
+            value: .custom(FlagValue.listPlaceholder) { text, configuration throws(ValueError) in
+                let gates = try FeatureGate.values(in: text)
+                configuration.setsMemberLocalAddress =
+                    gates[FeatureGate.setMemberLocalAddr.rawValue] ?? gates["AllAlpha"] ?? false
+            }, help: gatesHelp),
         gate("experimental-initial-corrupt-check", .initialCorruptCheck, checksAreOn),
         gate("experimental-compact-hash-check-enabled", .compactHashCheck, checksAreOn),
         gate("experimental-enable-lease-checkpoint", .leaseCheckpoint, leasesAreCheckpointed),

@@ -65,10 +65,15 @@ struct PeerDial: Sendable {
     private func connect(
         to addresses: [SocketAddress], on loop: any EventLoop, _ settings: PeerSettings
     ) {
-        let bootstrap = ClientBootstrap(group: loop)
+        var bootstrap = ClientBootstrap(group: loop)
             .connectTimeout(.nanoseconds(settings.limits.connectNanoseconds))
             .channelOption(.writeBufferWaterMark, value: PeerSockets.waterMark)
             .channelOption(.recvAllocator, value: PeerSockets.readAllocator)
+        var addresses = addresses
+        if let source = settings.tls?.source(for: addresses) {
+            bootstrap = bootstrap.bind(to: source)
+            addresses.removeAll { $0.protocol != source.protocol }
+        }
         let connected =
             if url.isUnix, let address = addresses.first {
                 bootstrap.connect(to: address)

@@ -36,7 +36,12 @@ public struct PeerTLSConfiguration: Sendable {
     /// A dialer then does not check it against the peer's host name, and clients may present it on the peer port.
     public var isShared: Bool
     /// Whether a host without a certificate may connect to present a token.
+    ///
+    /// The source address of a dialer is then not checked. Every member has the key of such a cluster's CA, so whoever
+    /// has a member's key could sign a certificate for any address.
     package var acceptsJoins = false
+    /// The IP address from which connections leave while this host has it; nil lets the system choose.
+    package var sourceAddress: String?
     /// The minimum TLS version.
     public var minimumVersion: TLSVersion
     /// The maximum TLS version; nil allows the newest that OpenSSL supports.
@@ -147,6 +152,17 @@ public final class PeerTLS: Sendable {
             configuration.dialing, purpose: .peerDialing, report: reportReload)
     }
 
+    /// The address to bind before connecting to one of `destinations`; nil if the system has to choose.
+    func source(for destinations: [SocketAddress]) -> SocketAddress? {
+        guard let text = configuration.sourceAddress, HostAddresses.isOwn(text),
+            case .success(let source) = Result(catching: {
+                try SocketAddress(ipAddress: text, port: 0)
+            }),
+            destinations.contains(where: { $0.protocol == source.protocol })
+        else { return nil }
+        return source
+    }
+
     /// Creates the TLS handler of one connection; `report` is called on its event loop.
     func handler(
         _ role: TLSRole, address: String, remoteIP: String?, loop: any EventLoop,
@@ -178,7 +194,7 @@ public final class PeerTLS: Sendable {
             hostnames: configuration.allowedHostnames)
         if let fault = rules.fault(of: ssl) { return fault }
         // The source address is checked only if that needs no DNS.
-        guard !configuration.skipClientSANVerification, let remoteIP,
+        guard !configuration.skipClientSANVerification, !configuration.acceptsJoins, let remoteIP,
             CertificateRules.names(GEN_DNS, in: certificate).isEmpty,
             !CertificateRules.names(GEN_IPADD, in: certificate).isEmpty,
             X509_check_ip_asc(certificate, remoteIP, 0) != 1
