@@ -13,6 +13,8 @@ package struct CAReport: FieldMessage {
     package var exposedTo: [String] = []
     /// The members that a rotation waits for.
     package var awaited: [String] = []
+    /// False for a release that neither replaces its own key nor locks others out.
+    package var managesKeys = false
 
     package static var empty: Self { Self() }
 
@@ -23,6 +25,7 @@ package struct CAReport: FieldMessage {
         try fields.field(3, &phase)
         try fields.field(4, &exposedTo)
         try fields.field(5, &awaited)
+        try fields.field(6, &managesKeys)
     }
 }
 
@@ -40,5 +43,19 @@ package struct ExpiringClient: FieldMessage {
         try fields.field(1, &name)
         try fields.field(2, &notAfter)
         try fields.field(3, &isRefused)
+    }
+}
+
+/// A client with an open connection whose CA the member no longer trusts.
+package struct OrphanedClient: FieldMessage {
+    package var name = ""
+    package var host = ""
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &name)
+        try fields.field(2, &host)
     }
 }

@@ -43,6 +43,8 @@ package struct ConfigReport: FieldMessage {
     package var successor: UInt64 = 0
     /// Whether the member has yet to write the recovery record with `key`.
     package var isRecordPending = false
+    /// The `CARecord.generation` in the recovery record that the member has written; 0 if it has written none.
+    package var recordedCAGeneration: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -61,5 +63,6 @@ package struct ConfigReport: FieldMessage {
         try fields.field(7, &lacksInheritedArchive)
         try fields.field(8, &successor)
         try fields.field(9, &isRecordPending)
+        try fields.field(10, &recordedCAGeneration)
     }
 }

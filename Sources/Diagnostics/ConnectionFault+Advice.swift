@@ -66,8 +66,10 @@ extension ConnectionFault {
                 + "\(member.row.id.idText) --peer-urls=URL\"."
         case .untrustedCertificate, .certificateHost, .rejectedCertificate:
             "Run \"martlet check\" on both hosts. Each needs a valid certificate for its own address, from the CA "
-                + "that the other trusts: \"martlet cert renew\" issues one. During a CA rotation, every CA file "
-                + "needs both CAs. If the certificate is another member's, also check that DNS leads to the right host."
+                + "that the other trusts. With the output of \"martlet init\", \"martlet cert renew\" issues one, and "
+                + "during a rotation every CA file needs both CAs. With a managed CA, a host that has missed a "
+                + "rotation must join again. "
+                + "If the certificate is another member's, also check that DNS leads to the right host."
         case .scheme:
             "Check with \"ss -ltnp\" that no other program has the peer port of \(name), and that its "
                 + "--listen-peer-urls matches its peer URL in \"etcdctl member list\", including http or https."
@@ -100,7 +102,7 @@ extension ConnectionFault {
             "Check the host name in --endpoints or --advertise-client-urls."
         case .untrustedCertificate, .certificateHost, .rejectedCertificate:
             "Pass the cluster's CA and a valid client certificate (--cacert, --cert, --key), and run \"martlet check\" "
-                + "on the member. \"martlet cert renew\" renews certificates, also after they have expired."
+                + "on the member. " + Survey.anyRenewal
         case .scheme:
             "Use a client URL, usually port 2379, with the right scheme: http or https. If the URL is right, the "
                 + "member may have too many connections: its log then says \"refused a connection\"."

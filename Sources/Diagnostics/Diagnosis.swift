@@ -34,6 +34,7 @@ package struct Finding {
         case certificateExpiry = "certificate-expiry"
         case certificateFile = "certificate-file"
         case clientCertificate = "client-certificate"
+        case clientCA = "client-ca"
         case caExposed = "ca-exposed"
         case caRotation = "ca-rotation"
         case caMember = "ca-member"

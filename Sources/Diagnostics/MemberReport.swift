@@ -115,6 +115,7 @@ package struct MemberReport: FieldMessage {
     /// Nil unless the member manages a CA.
     package var ca: CAReport?
     package var expiringClients: [ExpiringClient] = []
+    package var orphanedClients: [OrphanedClient] = []
     /// This and `events` are nil if the member's release does not report them.
     package var config: ConfigReport?
     package var events: EventLog?
@@ -224,6 +225,7 @@ package struct MemberReport: FieldMessage {
         try fields.field(57, &events)
         try fields.field(58, &voters)
         try fields.field(59, &outgoingVoters)
+        try fields.field(60, &orphanedClients)
     }
 }
 

@@ -44,7 +44,7 @@ extension Survey {
     }
 
     private func rotation(_ ca: CAReport) -> Finding? {
-        guard ca.phase != .steady else { return nil }
+        guard ca.phase != .steady || !ca.awaited.isEmpty else { return nil }
         let awaitsClients = ca.phase == .awaitingClients
         return Finding(
             .caRotation, impact: .risk,

@@ -7,12 +7,35 @@ internal import Formatting
 extension Survey {
     var certificateFindings: [Finding] {
         reporting.compactMap(address) + reporting.compactMap(file)
-            + [expiry, ownExpiry, expiringClients].compactMap { $0 }
+            + [expiry, ownExpiry, expiringClients, clientCA].compactMap { $0 }
     }
 
     private var isManaged: Bool { reporting.contains { $0.report.ca != nil } }
 
+    /// The clients that are connected with a certificate whose CA is no longer trusted, each as "NAME at ADDRESS".
+    package var orphanedClients: [String] {
+        let all = reporting.flatMap(\.report.orphanedClients).map {
+            "\($0.name.isEmpty ? "a client without a name" : $0.name) at \($0.host)"
+        }
+        return Set(all).sorted()
+    }
+
+    private var clientCA: Finding? {
+        guard !orphanedClients.isEmpty else { return nil }
+        let remedy =
+            isManaged
+            ? "Give each a renewed copy of its folder, or withdraw it and issue a new one."
+            : "Give each the files of the new CA."
+        return Finding(
+            .clientCA, impact: .risk,
+            summary:
+                "Clients are connected with certificates of a former CA, and cannot reconnect with them.",
+            evidence: orphanedClients.map { "The connection of \($0) is still open." },
+            fix: remedy + " Then restart the client.")
+    }
+
     private var renewal: String {
+        guard !reporting.isEmpty else { return Self.anyRenewal }
         guard isManaged else { return Self.manualRenewal }
         return
             "Members renew their own certificates, unless another finding says why they cannot. For an "
@@ -49,6 +72,12 @@ extension Survey {
                 : "The certificates of clients expire soon.", evidence: evidence,
             fix: remedy + " Then restart the client, if it does not reconnect with the new one.")
     }
+
+    /// For a cluster whose kind of CA is unknown.
+    static let anyRenewal =
+        "With a managed CA, run \"martlet ca renew DIR\" with the client's folder; an expired certificate needs "
+        + "\"martlet ca withdraw NAME\" and \"martlet ca issue NAME --out DIR\" on a member. With the output of "
+        + "\"martlet init\", run \"martlet cert renew --dir DIR\"."
 
     private static let manualRenewal =
         "Run \"martlet cert renew --dir DIR\" on the output of \"martlet init\", or issue certificates with your own "

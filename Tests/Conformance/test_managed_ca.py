@@ -1,6 +1,6 @@
 """test_managed_ca.py: the certificates of a cluster with a managed CA, over years and through a rotation.
 
-Belongs here: renewal, applications, rotation and adoption. Never here: tokens and joining (test_join.py).
+Belongs here: renewal, applications, rotation and adoption. Never here: tokens (test_join.py), leaks (test_leaks.py).
 """
 
 import shutil
@@ -119,8 +119,10 @@ def test_an_application_gets_only_what_it_was_given(managed):
     member.run("ca", "withdraw", "till")
     assert "withdrawn" in martlet("ca", "renew", till, status=1).stderr
     # The withdrawn key gains nothing when its name is issued again.
+    member.refused("ca", "issue", "till", f"--out={managed.folder}/successor", saying="withdraw till --now")
+    member.run("ca", "withdraw", "till", "--now")
     member.run("ca", "issue", "till", f"--out={managed.folder}/successor")
-    assert "withdrawn" in martlet("ca", "renew", till, status=1).stderr
+    assert "revoked" in martlet("ca", "renew", till, status=1).stderr
     assert (till / "client.pem").read_bytes() == renewed
 
 
@@ -168,7 +170,8 @@ def test_a_rotation_under_load_needs_no_copied_file(managed):
 
 def test_a_cluster_from_init_adopts_its_ca_under_load(managed):
     hosts, out = [managed.host() for _ in range(3)], managed.folder / "cluster"
-    martlet("init", f"--members={','.join(f'{host.name}={host.address}' for host in hosts)}", "--out", out)
+    members = ",".join(f"{host.name}={host.address}" for host in hosts)
+    martlet("init", f"--members={members}", "--out", out, "--san=etcd.example")
     for host in hosts:
         shutil.copytree(out / host.name, host.folder)
         host.settings.write_text(host.settings.read_text().replace("/var/lib/martlet", str(host.folder)))
@@ -196,6 +199,7 @@ def test_a_cluster_from_init_adopts_its_ca_under_load(managed):
     for host in hosts:
         host.await_service()
     managed.host().join(hosts[1].invite())
+    assert "DNS:etcd.example" in openssl("x509", "-in", managed.hosts[-1].pki / "member.pem", "-text")
     for host in managed.hosts:
         host.shift_clock(700 * DAY)
     wait_until(lambda: all(host.lasts(1000 * DAY) for host in managed.hosts), "the renewals")

@@ -15,26 +15,39 @@ import Testing
         ClientCertificates.Entry(name: name, host: host, notBefore: 0, notAfter: notAfter)
     }
 
-    @Test func aFullTableKeepsTheCertificatesThatEndFirst() {
-        for number in 0..<Int64(1000) {
-            table.note(entry("c\(number)", until: year - number), isRefused: false, at: 0)
-        }
-        let names = table.due(at: year).map(\.name)
-        #expect(names.count == ClientCertificates.entriesMax)
-        #expect(names.first == "c999")
+    private func open(_ entry: ClientCertificates.Entry) throws -> UInt64 {
+        let number = table.opened(entry, pin: { "" }, close: {})
+        return try #require(number)
     }
 
-    @Test func onlyItsOwnHostReplacesACertificate() {
-        table.note(entry("shop", until: year), isRefused: false, at: year)
-        table.note(entry("shop", on: "b", until: 2 * year), isRefused: false, at: year)
+    @Test func aFullTableKeepsTheCertificatesThatEndFirstAndEveryOpenOne() throws {
+        _ = try open(entry("open", until: year + 1))
+        for number in 0..<Int64(1000) {
+            table.closed(try open(entry("c\(number)", until: year - number)), at: year)
+        }
+        let names = table.due(at: year).map(\.name)
+        #expect(names.count == ClientCertificates.entriesMax + 1)
+        #expect(names.first == "c999" && names.last == "open")
+    }
+
+    @Test func onlyItsOwnHostReplacesACertificate() throws {
+        table.closed(try open(entry("shop", until: year)), at: year)
+        _ = try open(entry("shop", on: "b", until: 2 * year))
         #expect(table.due(at: year).count == 1)
-        table.note(entry("shop", until: 2 * year), isRefused: false, at: year)
+        _ = try open(entry("shop", until: 2 * year))
         #expect(table.due(at: year).isEmpty)
     }
 
-    @Test func anOpenConnectionIsReportedUntilAnHourAfterItCloses() {
-        let shop = entry("shop", until: year)
-        table.note(shop, isRefused: false, at: 0)
+    @Test func aNewerCertificateHidesNoOpenConnection() throws {
+        let old = try open(entry("shop", until: year))
+        _ = try open(entry("shop", until: 2 * year))
+        #expect(table.due(at: year).count == 1)
+        table.closed(old, at: year)
+        #expect(table.due(at: year).isEmpty)
+    }
+
+    @Test func anOpenConnectionIsReportedUntilAnHourAfterItCloses() throws {
+        let shop = try open(entry("shop", until: year))
         #expect(table.due(at: year - 15 * 86_400).isEmpty)
         table.closed(shop, at: year)
         #expect(table.due(at: year + 3599).count == 1)

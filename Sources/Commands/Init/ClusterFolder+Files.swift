@@ -62,7 +62,7 @@ extension ClusterFolder {
                     former.st_mode = former.st_mode & ~0o070 | (former.st_mode & 0o007) << 3
                 }
                 chmod(scratch, former.st_mode & 0o777)
-            } else if !file.hasSuffix(".key") {
+            } else if !file.hasSuffix(".key"), !file.hasSuffix("/password") {
                 chmod(scratch, 0o644)
             }
             try opened.sync()

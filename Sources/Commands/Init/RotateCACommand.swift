@@ -65,11 +65,14 @@ enum RotateCACommand {
         if step == next {
             try checkReady(for: step, RotationGate(folder: folder, rotation: rotation), flags)
             if step == .finish, let kept = try rotation?.finish() {
-                return Console.printLine(
+                Console.printLine(
                     """
                     The rotation is complete: no member trusts the old CA. You may delete \(kept.shellWord)/old.key.
                     Connections with old certificates stay open. After a leak, end them with a rolling restart.
                     """)
+                let endpoints = try EndpointFlags(
+                    administratorOf: folder, endpoints: flags.text("endpoints"))
+                return RotateCommand.nameOrphans(in: CAClient(endpoints).survey())
             }
             try rotation?.advance(replacingClientKeys: replacesKeys)
             if rotation == nil { rotation = try CARotation(beginningIn: folder, days: days) }

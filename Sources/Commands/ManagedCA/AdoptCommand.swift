@@ -112,8 +112,7 @@ enum AdoptCommand {
     }
 
     private static func poll(_ endpoints: EndpointFlags) -> Survey {
-        Survey(
-            attempts: ClusterPoll(endpoints).run(until: MonotonicClock.nanoseconds + 5_000_000_000))
+        CAClient(endpoints).survey()
     }
 
     // MARK: where the CA's key is

@@ -35,6 +35,11 @@ enum ApplicationCommands {
                     help:
                         "Also create the user NAME, who may use only the keys with this prefix. Needs authentication."
                 ),
+                CommandFlag(
+                    "with-password", default: "false",
+                    help:
+                        "With --prefix, give the user a new password, in DIR/password. The JSON gateway needs one."
+                ),
             ] + EndpointFlags.all),
         run: issueOne)
 
@@ -45,6 +50,10 @@ enum ApplicationCommands {
         let seconds = try flags.seconds("ttl", in: 60...10 * ManagedCA.lifetimeSeconds)
         guard !folder.path.isEmpty else { throw .usage("usage: martlet ca issue NAME --out DIR") }
         guard !flags.isGiven("prefix") || !prefix.isEmpty else { throw .usage("--prefix is empty") }
+        let password = try flags.boolean("with-password") ? TokenCommands.randomSecret() : nil
+        guard password == nil || !prefix.isEmpty else {
+            throw .usage("--with-password needs --prefix")
+        }
         // A name that is recorded without its folder would have to be withdrawn first.
         guard access(folder.path, F_OK) != 0 else {
             throw .refused("\(folder.path) exists: choose another --out")
@@ -54,20 +63,30 @@ enum ApplicationCommands {
         }
         let key = try refusingOnError { try PrivateKey() }
         let proof = Bytes(try refusingOnError { try key.signingRequest() })
+        let hash = try password.map(Self.hash(of:))
         let response = try CAClient(flags).call(.issue) {
             $0.name = name
             $0.seconds = seconds
             $0.signingRequest = proof
             $0.prefix = Bytes(prefix)
+            $0.passwordHash = hash ?? ""
         }
-        try folder.createFolder(
-            folder.path, mode: 0o755,
-            [
-                "ca.pem": response.record.authorities.map(\.pem).joined(), "client.key": key.pem,
-                "client.pem": response.certificate,
-                "env": ClusterFolder.clientVariables(
-                    in: folder.path, endpoints: endpoints(of: response)),
-            ])
+        guard
+            password == nil
+                || response.record.clients.contains(where: { $0.name == name && $0.hasPassword })
+        else {
+            throw .refused(
+                "a member runs a release that sets no password: upgrade all members, run \"martlet ca withdraw "
+                    + "\(name) --now\", and try again")
+        }
+        var files = [
+            "ca.pem": response.record.authorities.map(\.pem).joined(), "client.key": key.pem,
+            "client.pem": response.certificate,
+            "env": ClusterFolder.clientVariables(
+                in: folder.path, endpoints: endpoints(of: response)),
+        ]
+        files["password"] = password.map { "\($0)\n" }
+        try folder.createFolder(folder.path, mode: 0o755, files)
         let path = folder.path.shellWord
         let rights =
             prefix.isEmpty
@@ -80,6 +99,15 @@ enum ApplicationCommands {
             \(rights)
             On the application's host, run this every day: martlet ca renew \(path)
             """)
+    }
+
+    private static func hash(of password: String) throws(CommandError) -> String {
+        let salt = (0..<PasswordHash.saltBytes).map { _ in UInt8.random(in: .min ... .max) }
+        guard
+            let hash = PasswordHash.make(
+                Array(password.utf8), cost: PasswordHash.costDefault, salt: salt)
+        else { throw .refused("libcrypt cannot hash the password") }
+        return String(decoding: hash, as: UTF8.self)
     }
 
     private static func endpoints(of response: CAResponse) -> [EndpointURL] {
@@ -184,20 +212,44 @@ enum ApplicationCommands {
     private static let withdraw = Command(
         words: ["ca", "withdraw"],
         spec: CommandSpec(
-            usage: "ca withdraw NAME", purpose: "stop an application from renewing its certificate",
+            usage: "ca withdraw NAME", purpose: "end an application's renewals, or lock it out",
             summary: """
-                Refuses further renewals of an application's certificate, and frees its name. The certificate works
-                until it expires. To lock it out now, delete its user, or rotate the CA.
+                Refuses further renewals of an application's certificate, which works until it expires. With --now,
+                all members refuse its key at once, and close its connections. NAME stands for all keys that had that
+                name; a KEY from "martlet ca status" selects one.
                 """,
-            fileCount: 1, flags: EndpointFlags.all),
+            fileCount: 1,
+            flags: [
+                CommandFlag("now", default: "false", help: "Lock the key out, as after a leak.")
+            ] + EndpointFlags.all),
         run: withdrawOne)
 
+    /// How long the members may take to confirm a lock-out.
+    private static let lockOutNanoseconds: UInt64 = 10_000_000_000
+
     private static func withdrawOne(_ flags: CommandFlags) throws(CommandError) {
-        _ = try CAClient(flags).call(.withdraw) { $0.name = flags.files[0] }
+        let name = flags.files[0]
+        let client = try CAClient(flags)
+        guard try flags.boolean("now") else {
+            _ = try client.call(.withdraw) { $0.name = name }
+            return Console.printLine(
+                """
+                \(RowText.line(name)) can no longer renew its certificate, which works until it expires.
+                To lock it out, repeat this command with --now.
+                """)
+        }
+        let response = try client.call(.lockOut) { $0.name = name }
+        let keys = response.record.keys(named: name)
+        guard !keys.isEmpty, keys.allSatisfy(\.isLockedOut) else {
+            throw .refused(
+                "nothing was changed, because the leader's release cannot lock a key out: upgrade all members"
+            )
+        }
+        try client.awaitConfirmation(
+            of: response, as: "the lock-out", until: MonotonicClock.nanoseconds + lockOutNanoseconds
+        )
+        client.awaitBackup(of: response.record)
         Console.printLine(
-            """
-            \(RowText.line(flags.files[0])) can no longer renew its certificate, which works until it expires.
-            To lock it out now, delete its user if authentication is on, or run "martlet ca rotate".
-            """)
+            "All members refuse the key of \(RowText.line(name)), and have closed its connections.")
     }
 }

@@ -1,8 +1,11 @@
 // CAClient.swift: calls the RPC of a managed CA.
-// Belongs here: retries, and errors for the operator. Never here: what is requested (the commands).
+// Belongs here: retries, awaiting the members, and errors for the operator. Never here: what the commands request.
 
 internal import Calls
+internal import Diagnostics
 internal import Etcd
+internal import Machine
+internal import Member
 internal import Offline
 internal import Settings
 internal import Transport
@@ -35,6 +38,65 @@ struct CAClient {
                 throw .refused(RowText.line(response.refusal))
             }
         }
+    }
+
+    /// The reports of all members, each asked at its own address.
+    func survey() -> Survey {
+        Survey(
+            attempts: ClusterPoll(client.endpoints).run(
+                until: MonotonicClock.nanoseconds + 5_000_000_000))
+    }
+
+    /// Waits until every member says that it follows the record of a response.
+    ///
+    /// The record alone cannot show that, because a copy of a member's disk could have reported in its name.
+    ///
+    /// - Parameter change: names what the members have to confirm.
+    @discardableResult
+    func awaitConfirmation(of response: CAResponse, as change: String, until deadline: UInt64)
+        throws(CommandError) -> Survey
+    {
+        var poll = Poll(until: deadline)
+        while true {
+            let survey = survey()
+            let late = response.members.compactMap { member -> String? in
+                let report = survey.members.first { $0.row.id == member.id }?.report
+                return Self.obstacle(report, to: response.record).map {
+                    "\(member.hostName) (\($0))"
+                }
+            }
+            guard !late.isEmpty else { return survey }
+            guard poll.pause() else {
+                throw .refused(
+                    RowText.line(
+                        "\(change) is recorded, but these members have not confirmed it: "
+                            + "\(late.joined(separator: ", ")). See \"martlet status\", and run this command again"
+                    ))
+            }
+        }
+    }
+
+    /// Waits until encrypted backups have the record, so that a restore after the loss of all hosts keeps the change.
+    func awaitBackup(of record: CARecord) {
+        var poll = Poll(seconds: Self.retrySeconds)
+        repeat {
+            let reports = survey().reporting.compactMap(\.report.config)
+            let isStored = reports.contains { $0.recordedCAGeneration >= record.generation }
+            // Members without encrypted backups never have a pending record.
+            let isExpected = reports.contains { $0.isRecordPending || $0.recordedCAGeneration > 0 }
+            if isStored || !isExpected { return }
+        } while poll.pause()
+        Console.warn(
+            "martlet: the backups lack this change so far, so \"martlet cluster restore\" would undo it: see "
+                + "\"martlet status\"")
+    }
+
+    private static func obstacle(_ report: MemberReport?, to record: CARecord) -> String? {
+        guard let report else { return "it does not respond" }
+        guard let ca = report.ca else { return "it lacks --martlet-ca-dir" }
+        guard ca.managesKeys else { return "it needs an upgrade" }
+        guard ca.failure.isEmpty else { return ca.failure }
+        return ca.generation < record.generation ? "it is lagging" : nil
     }
 
     private static func explain(_ error: ClientError) -> String? {

@@ -215,7 +215,7 @@ struct ManagedHost {
         else { return }
         throw .refused(
             "this host is set up already as \(configuration.name) at \(url?.host ?? ""), and --name, --address and "
-                + "--san cannot change that: see \"Change a name or an address\" in ManagedCA.md")
+                + "--san cannot change that: see \"Join again\" in ManagedCA.md")
     }
 
     /// Refuses ports that the member could not open; those of a running single node do not count.
@@ -257,9 +257,9 @@ struct ManagedHost {
             : HostAddresses.obstacle(host: listening.host, port: 0) != nil
         guard isElsewhere else { return }
         throw .refused(
-            "this host has the files of the member \(configuration.name), but not its address \(advertised.host). If it "
-                + "is a clone, stop its member, move \(settingsFile), \(folder.path) and its data directory away, and "
-                + "run this command again")
+            "this host has the files of the member \(configuration.name), but not its address \(advertised.host). "
+                + "If it is a clone, stop its member, move \(settingsFile), \(folder.path) and its data directory "
+                + "away, and run this command again")
     }
 
     // MARK: the service

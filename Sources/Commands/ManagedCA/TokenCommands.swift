@@ -46,8 +46,7 @@ enum TokenCommands {
     )
         throws(CommandError)
     {
-        let secret = SHA256.text(
-            (0..<JoinToken.secretBytes).map { _ in UInt8.random(in: .min ... .max) })
+        let secret = randomSecret()
         let digest = JoinToken.digest(of: secret)
         let response = try client.call(.createToken) {
             $0.token.digest = digest
@@ -81,6 +80,10 @@ enum TokenCommands {
 
                 \(command)
             """)
+    }
+
+    static func randomSecret() -> String {
+        SHA256.text((0..<JoinToken.secretBytes).map { _ in UInt8.random(in: .min ... .max) })
     }
 
     private static func fields(_ token: CARecord.Token) -> [(String, JSON)] {

@@ -26,10 +26,14 @@ package struct CARequest: FieldMessage, Hashable {
         package static let admit = Action(rawValue: 9)
         /// A host reports its files.
         package static let acknowledge = Action(rawValue: 10)
+        /// Makes all hosts replace their own keys.
+        package static let replaceKeys = Action(rawValue: 11)
+        /// Like `withdraw`, but the members also refuse the key.
+        package static let lockOut = Action(rawValue: 12)
     }
 
     package var action = Action.read
-    /// A client's name, a token's ID, the pin of the CA to rotate, or the member that a joiner replaces.
+    /// A client's name or key, a token's ID, the pin of the CA to rotate, or the member that a joiner replaces.
     package var name = ""
     /// The lifetime of a token or of a client's certificate.
     package var seconds: Int64 = 0
@@ -41,6 +45,10 @@ package struct CARequest: FieldMessage, Hashable {
     package var record = CARecord.empty
     /// The CA's key at an adoption, which the receiving member stores in its file and never forwards.
     package var privateKey = ""
+    /// Whether the sender of `rotate` has awaited `replaceKeys`; otherwise the rotation replaces the keys as it goes.
+    package var hasNewKeys = false
+    /// If it is not empty, the bcrypt hash that `issue` gives the user of `prefix`.
+    package var passwordHash = ""
 
     // The receiving member sets the remaining fields.
     /// In seconds since 1970.
@@ -67,6 +75,8 @@ package struct CARequest: FieldMessage, Hashable {
         try fields.field(7, &prefix)
         try fields.field(8, &record)
         try fields.field(9, &privateKey)
+        try fields.field(10, &hasNewKeys)
+        try fields.field(11, &passwordHash)
         try fields.field(20, &now)
         try fields.field(21, &authority)
         try fields.field(22, &host)

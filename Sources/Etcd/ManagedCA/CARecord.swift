@@ -43,6 +43,14 @@ package struct CARecord: FieldMessage, Hashable {
         package var holds: [String] = []
         /// The pin of the CA that signed the host's certificate, as last reported.
         package var issuer = ""
+        /// The pin of the key that is about to replace `pin`, or empty; until then both identify the host.
+        package var successor = ""
+        /// The `CARecord.keyRound` for which its newest key was made.
+        package var keyRound: UInt64 = 0
+        /// The successors that the host has reported to have in its copy of the record.
+        package var knows: [String] = []
+
+        package func has(key: String?) -> Bool { key != "" && (key == pin || key == successor) }
 
         package static var empty: Self { Self() }
 
@@ -53,6 +61,9 @@ package struct CARecord: FieldMessage, Hashable {
             try fields.field(2, &pin)
             try fields.field(3, &holds)
             try fields.field(4, &issuer)
+            try fields.field(5, &successor)
+            try fields.field(6, &keyRound)
+            try fields.field(7, &knows)
         }
     }
 
@@ -81,10 +92,10 @@ package struct CARecord: FieldMessage, Hashable {
         }
     }
 
-    /// An application that may renew its certificate.
+    /// The key of an application.
     package struct Client: FieldMessage, Hashable {
         package var name = ""
-        /// Empty if it was withdrawn during a rotation.
+        /// Empty if release 0.11 withdrew it during a rotation.
         package var pin = ""
         /// The pin of the CA that signed its newest certificate, and when that expires.
         package var issuer = ""
@@ -92,6 +103,12 @@ package struct CARecord: FieldMessage, Hashable {
         package var lifetimeSeconds: Int64 = 0
         /// The pin of the CA of the certificate that it last reported to have stored.
         package var stored = ""
+        /// Whether its folder also has the password of its user.
+        package var hasPassword = false
+        /// Whether the members refuse this withdrawn key.
+        package var isLockedOut = false
+        /// Whether the name of this withdrawn key was issued again.
+        package var isSuperseded = false
 
         package static var empty: Self { Self() }
 
@@ -104,6 +121,9 @@ package struct CARecord: FieldMessage, Hashable {
             try fields.field(4, &expires)
             try fields.field(5, &lifetimeSeconds)
             try fields.field(6, &stored)
+            try fields.field(7, &hasPassword)
+            try fields.field(8, &isLockedOut)
+            try fields.field(9, &isSuperseded)
         }
     }
 
@@ -118,9 +138,14 @@ package struct CARecord: FieldMessage, Hashable {
     package var phase = Phase.steady
     package var hosts: [Host] = []
     package var tokens: [Token] = []
+    /// The applications that may renew their certificates.
     package var clients: [Client] = []
     /// The names and addresses that the certificates of all members cover, such as a load balancer's.
     package var sharedHosts: [String] = []
+    /// The keys that were once in `clients`, oldest first.
+    package var withdrawn: [Client] = []
+    /// Counts how often the hosts were asked to replace their keys.
+    package var keyRound: UInt64 = 0
 
     /// The common name of the administrator's certificate.
     package static let administrator = "root"
@@ -137,6 +162,8 @@ package struct CARecord: FieldMessage, Hashable {
     package var clientIssuer: Authority? {
         phase == .trusting ? authorities.first : authorities.last
     }
+
+    package func host(withKey pin: String?) -> Host? { hosts.first { $0.has(key: pin) } }
 
     /// The copy that a host keeps; it has no tokens, so that none outlives a restore.
     package var withoutTokens: CARecord {
@@ -156,5 +183,7 @@ package struct CARecord: FieldMessage, Hashable {
         try fields.field(7, &tokens)
         try fields.field(8, &clients)
         try fields.field(9, &sharedHosts)
+        try fields.field(10, &withdrawn)
+        try fields.field(11, &keyRound)
     }
 }

@@ -4,11 +4,12 @@
 //   ca.pem      the CAs that the member trusts          member.pem  member.key   for clients and peers
 //   ca.key      the keys of the cluster's CAs           admin.pem   admin.key    for commands on this host
 //   ca.record   the last `CARecord`, without tokens     members     the last members' peer and client URLs
+//   next.key    the key that is about to replace member.key, after a line with its round
 //
 // Invariant: ca.key is the only file that has a CA's key. Each file is replaced atomically, and the record last.
 
 package import Etcd
-internal import Member
+package import Member
 package import Offline
 package import Settings
 internal import Storage
@@ -70,6 +71,7 @@ package struct CAFolder: Sendable {
             .with {
                 $0.name = name
                 $0.pin = pin
+                $0.keyRound = inherited.keyRound
             }
         ]
         try follow(record)
@@ -93,7 +95,7 @@ package struct CAFolder: Sendable {
         try write("ca.key", keys.map(\.pem).joined())
     }
 
-    /// Reads a key, or creates it if there is no file; it never changes afterward.
+    /// Reads a key, or creates it if there is no file.
     package func key(of holder: Holder) throws(CommandError) -> PrivateKey {
         let file = keyFile(of: holder)
         guard try !refusingOnError({ try disk.exists(file) }) else {
@@ -102,6 +104,34 @@ package struct CAFolder: Sendable {
         let key = try refusingOnError { try PrivateKey() }
         try write("\(holder.rawValue).key", key.pem)
         return key
+    }
+
+    /// Takes this host's next step in replacing its keys, which `renew` must follow.
+    ///
+    /// - Returns: the pins of its keys; nil if the record knows this host by another key.
+    package func replaceKeys(following record: CARecord) throws(CommandError)
+        -> (current: String, next: NextKey?)?
+    {
+        let current = try key(of: .member).publicKey.pin
+        let text = String(decoding: try bytes("next.key"), as: UTF8.self)
+        let stored = PrivateKey.all(pem: text).first
+        let round = UInt64(text.prefix { $0 != "\n" }) ?? 0
+        let next = stored.map { NextKey(pin: $0.publicKey.pin, round: round) }
+        switch record.step(withKey: current, next: next) {
+        case .none: return (current, next)
+        case .stranger: return nil
+        case .create:
+            let key = try refusingOnError { try PrivateKey() }
+            try write("next.key", "\(record.keyRound)\n\(key.pem)")
+            return (current, NextKey(pin: key.publicKey.pin, round: record.keyRound))
+        case .adopt:
+            guard let stored else { return nil }
+            // The administrator's key is first, because only next.key shows that the step is unfinished.
+            try write("admin.key", try refusingOnError { try PrivateKey() }.pem)
+            try write("member.key", stored.pem)
+            try refusingOnError { try disk.remove("\(path)/next.key") }
+            return (stored.publicKey.pin, nil)
+        }
     }
 
     // MARK: members

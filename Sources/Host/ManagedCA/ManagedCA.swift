@@ -74,9 +74,12 @@ package struct ManagedCA {
         _ holder: CAFolder.Holder, name: String, hosts: [String], in folder: CAFolder, now: Int64
     ) throws(CommandError) -> (certificate: Certificate, isNew: Bool) {
         let key = try folder.key(of: holder)
+        let name = holder == .admin ? CARecord.administrator : name
+        // The certificate of a former key passes on its hosts, but one that was copied from another member does not.
         let old = readableCertificates(in: folder.certificateFile(of: holder)).first
-            .flatMap { $0.belongs(to: key) ? $0 : nil }
-        if let old, old.isSigned(by: certificate), hosts.allSatisfy(old.isFor),
+            .flatMap { $0.belongs(to: key) || $0.commonName == name ? $0 : nil }
+        if let old, old.belongs(to: key), old.isSigned(by: certificate),
+            hosts.allSatisfy(old.isFor),
             now < Self.renewalTime(of: old)
         {
             return (old, false)
@@ -84,7 +87,7 @@ package struct ManagedCA {
         let all = (old?.hosts ?? []) + hosts.filter { old?.isFor($0) != true }
         let end = max(now, Self.earliestPlausibleTime) + Self.lifetimeSeconds
         let request = CertificateRequest(
-            commonName: holder == .admin ? CARecord.administrator : name,
+            commonName: name,
             purpose: holder == .admin ? .client : .member(hosts: Set(all).sorted()),
             notBefore: min(Self.epoch, old?.notBefore ?? .max),
             notAfter: max(end, old?.notAfter ?? 0))

@@ -16,6 +16,12 @@
         case switchNotAwaited
         /// A rotation ignores clients that have not renewed their certificates.
         case clientsNotAwaited
+        /// A host uses its new key before all hosts have stored it, so a restore can forget that key.
+        case successorNotAwaited
+        /// A rotation ends while a host still has its old key.
+        case keysNotAwaited
+        /// A key that was locked out returns when an older copy of the record is restored.
+        case lockOutForgotten
 
         // Set before a run begins, in a process that runs nothing else.
         package nonisolated(unsafe) static var planted: CABug?

@@ -1,6 +1,6 @@
 // CARecord+Rules.swift: how requests change the record of a managed CA.
-// Belongs here: tokens, hosts, clients and the phases of a rotation. Never here: tables and membership changes
-// (Executor+CA.swift), keys and files (CAFolder.swift).
+// Belongs here: tokens, hosts and the phases of a rotation. Never here: applications (CARecord+Clients.swift), the
+// replacement of hosts' keys (CARecord+HostKeys.swift), tables and membership changes (Executor+CA.swift).
 
 package import Etcd
 internal import Formatting
@@ -18,14 +18,13 @@ package struct CARefusal: Error, Equatable {
 
 extension CARecord {
     package static let tokensMax = 64
-    package static let clientsMax = 500
     package static let tokenSecondsMax: Int64 = 7 * 86_400
 
     /// Applies a request; the caller discards the record after a refusal.
     ///
     /// - Parameter members: the names of the members once the request has been executed.
     package mutating func apply(_ request: CARequest, members: [String]) throws(CARefusal) {
-        if request.action == .seed { return seed(request.record) }
+        if request.action == .seed { return seed(request.record, now: request.now) }
         guard request.action == .read || !isEmpty else {
             // A member that has just started for the first time, or after a restore, is about to seed the record.
             throw CARefusal(
@@ -42,11 +41,13 @@ extension CARecord {
             tokens.removeAll { $0.id == request.name }
         case .admit: try admit(request, members: members)
         case .issue, .renew: try record(request)
-        case .withdraw: try withdraw(request.name)
-        case .rotate: try rotate(from: request.name, to: request.authority, members: members)
+        case .withdraw, .lockOut: try withdraw(request)
+        case .replaceKeys:
+            forget { !members.contains($0.name) }
+            keyRound += 1
+        case .rotate: try rotate(request, members: members)
         case .confirmClients: try confirmClients(now: request.now)
-        case .acknowledge:
-            hosts = hosts.map { $0.pin == request.host.pin ? request.host : $0 }
+        case .acknowledge: hosts = hosts(after: request.host)
         default: return
         }
         advance(members: members)
@@ -56,11 +57,10 @@ extension CARecord {
     /// What a seed could lose; tokens, acknowledgements and routine renewals must not keep a newer copy from winning.
     private var lasting: CARecord {
         var copy = withoutTokens
-        copy.hosts = hosts.map { host in
-            .with {
-                $0.name = host.name
-                $0.pin = host.pin
-            }
+        for index in hosts.indices {
+            copy.hosts[index].holds = []
+            copy.hosts[index].issuer = ""
+            copy.hosts[index].knows = []
         }
         for index in clients.indices { copy.clients[index].expires = 0 }
         return copy
@@ -71,15 +71,18 @@ extension CARecord {
         generation == seededGeneration && copy.generation > generation && !copy.isEmpty
     }
 
-    private mutating func seed(_ copy: CARecord) {
-        guard accepts(seed: copy) else { return }
-        let own = timeline
-        self = copy.withoutTokens
-        #if SIMULATION
-            if CABug.tokensOutliveRestore.isPlanted { self = copy }
-        #endif
-        timeline = own
-        seededGeneration = copy.generation
+    /// No copy, however old or new, takes a withdrawal back.
+    private mutating func seed(_ copy: CARecord, now: Int64) {
+        let former = self
+        if accepts(seed: copy) {
+            self = copy.withoutTokens
+            #if SIMULATION
+                if CABug.tokensOutliveRestore.isPlanted { self = copy }
+            #endif
+            timeline = former.timeline
+            seededGeneration = copy.generation
+        }
+        if !isEmpty { keep(former.withdrawn + copy.withdrawn, now: now) }
     }
 
     // MARK: tokens and hosts
@@ -109,7 +112,7 @@ extension CARecord {
         #if SIMULATION
             if CABug.retryUnbound.isPlanted { return !joiners.isEmpty }
         #endif
-        return joiners.contains(request.host.pin) && hosts.contains { $0.pin == request.host.pin }
+        return joiners.contains(request.host.pin) && host(withKey: request.host.pin) != nil
     }
 
     /// Returns the index of the request's token.
@@ -133,13 +136,15 @@ extension CARecord {
 
     private mutating func admit(_ request: CARequest, members: [String]) throws(CARefusal) {
         let index = try checkToken(of: request)
-        let joiner = request.host
+        var joiner = request.host
+        // A host that joins during a rotation may bring a key from before it.
+        if phase == .steady { joiner.keyRound = keyRound }
         if !isRepeated(request) {
             tokens[index].usesLeft -= 1
             tokens[index].joiners.append(joiner.pin)
         }
-        forget { $0.name == request.name && $0.pin != joiner.pin }
-        let own = hosts.first { $0.pin == joiner.pin }
+        forget { $0.name == request.name && !$0.has(key: joiner.pin) }
+        let own = host(withKey: joiner.pin)
         guard own?.name != joiner.name else { return }
         guard !(hosts.map(\.name) + members).contains(joiner.name) else {
             throw CARefusal(
@@ -149,7 +154,7 @@ extension CARecord {
         if let own, members.contains(own.name) {
             throw CARefusal("this host has the key of the member \(own.name): is it a clone?")
         }
-        hosts.removeAll { $0.pin == joiner.pin }
+        hosts.removeAll { $0.has(key: joiner.pin) }
         guard hosts.count < 2 * ClusterLimits.membersMax else {
             throw CARefusal("too many hosts were admitted and never joined: rotate the CA")
         }
@@ -190,64 +195,17 @@ extension CARecord {
         return Set((authorities.last?.exposedTo ?? []) + absent).sorted()
     }
 
-    // MARK: clients
-
-    private mutating func record(_ request: CARequest) throws(CARefusal) {
-        let client = request.client
-        if clients.contains(where: { $0.name == client.name && $0.pin.isEmpty }),
-            request.action == .issue
-        {
-            guard phase == .steady else {
-                throw CARefusal("this name is free only once the rotation is finished")
-            }
-            clients.removeAll { $0.name == client.name }
-        }
-        let known = clients.first { $0.name == client.name }
-        if request.action == .renew, known?.pin != client.pin {
-            throw CARefusal(
-                "this certificate of \(client.name) was withdrawn, or was not issued by \"martlet ca issue\""
-            )
-        }
-        guard known == nil || known?.pin == client.pin else {
-            throw CARefusal(
-                "\(client.name) already has a certificate. Copy its folder, choose another name, or first run "
-                    + "\"martlet ca withdraw \(client.name)\"")
-        }
-        guard client.issuer == clientIssuer?.pin,
-            request.action == .issue || client.lifetimeSeconds == known?.lifetimeSeconds
-        else { throw CARefusal("the member that was asked is lagging", isTransient: true) }
-        guard known == nil else {
-            clients = clients.map { $0.name == client.name ? client : $0 }
-            return
-        }
-        guard clients.count < Self.clientsMax else {
-            throw CARefusal("there are \(Self.clientsMax) clients already: withdraw one")
-        }
-        clients.append(client)
-    }
-
-    private mutating func withdraw(_ name: String) throws(CARefusal) {
-        guard let index = clients.firstIndex(where: { $0.name == name }) else {
-            throw CARefusal("there is no such client: see \"martlet ca status\"")
-        }
-        // A holder of the old key must not be able to hide a certificate that outlives it.
-        if phase != .steady, clients[index].issuer == authorities.last?.pin {
-            clients[index].pin = ""
-            clients[index].stored = clients[index].issuer
-        } else {
-            clients.remove(at: index)
-        }
-    }
-
     // MARK: rotation
 
-    /// - Parameter old: the pin of the CA to replace, so that a repeated request begins no second rotation.
-    private mutating func rotate(from old: String, to next: Authority, members: [String])
-        throws(CARefusal)
-    {
-        let begins = phase == .steady && authorities[0].pin == old
+    /// The request names the CA to replace, so that a repeated one begins no second rotation.
+    private mutating func rotate(_ request: CARequest, members: [String]) throws(CARefusal) {
+        let next = request.authority
+        let begins = phase == .steady && authorities[0].pin == request.name
         guard !begins || !next.pin.isEmpty else {
             throw CARefusal("the member that was asked is lagging", isTransient: true)
+        }
+        guard !begins || !request.hasNewKeys || hostsWithOldKeys.isEmpty else {
+            throw CARefusal("the members are still replacing their keys", isTransient: true)
         }
         // A host that is no member must neither get the new key, nor hold the rotation up.
         if begins || !awaited(members: members).isEmpty { forget { !members.contains($0.name) } }
@@ -257,6 +215,7 @@ extension CARecord {
         phase = .trusting
         tokens = []
         clients.removeAll { $0.pin.isEmpty }
+        if !request.hasNewKeys { keyRound += 1 }
     }
 
     /// The clients that may still have only the old CA, and an unexpired certificate.
@@ -286,14 +245,16 @@ extension CARecord {
     /// The members and hosts that keep a rotation from its next phase.
     package func awaited(members: [String]) -> [String] {
         guard let new = authorities.last?.pin, phase == .trusting || phase == .switching else {
-            return []
+            return hostsAwaitedForKeys
         }
         #if SIMULATION
             let bug: CABug = phase == .trusting ? .trustNotAwaited : .switchNotAwaited
             if bug.isPlanted { return [] }
         #endif
         let late = hosts.filter { phase == .trusting ? !$0.holds.contains(new) : $0.issuer != new }
-        return late.map(\.name) + members.filter { name in !hosts.contains { $0.name == name } }
+        let names =
+            late.map(\.name) + members.filter { name in !hosts.contains { $0.name == name } }
+        return names.isEmpty ? hostsAwaitedForKeys : names
     }
 
     private mutating func advance(members: [String]) {

@@ -42,9 +42,13 @@ extension Executor {
                 replaced = try memberToReplace(by: request, stored)
             }
             let staying = members.filter { $0 != replaced }.map { WireMember($0).hostName }
+            if request.action == .issue, auth.isEnabled {
+                try stored.checkHasNoUser(request.client.name, now: request.now)
+            }
             try record.apply(request, members: staying)
+            userChanges = changesForPasswords(from: stored, to: record)
             if request.action == .issue, !request.prefix.isEmpty {
-                userChanges = try changesForUser(request.client.name, prefix: request.prefix)
+                userChanges += try changesForUser(request)
             }
         } catch {
             return CAResponse.with {
@@ -77,7 +81,7 @@ extension Executor {
     func checkAdmitted(_ request: MemberReplaceRequest) throws(RequestFailure) {
         guard settings.managesCA else { return }
         let record = try caRecord()
-        let isAdmitted = record.hosts.contains { $0.pin == request.pin && $0.name == request.name }
+        let isAdmitted = record.host(withKey: request.pin)?.name == request.name
         let isClone = members.contains {
             request.oldID == 0 && $0.name == request.name
                 && Set($0.peerURLs) != Set(request.peerURLs)
@@ -106,7 +110,7 @@ extension Executor {
     private func memberToReplace(by request: CARequest, _ record: CARecord) throws(CARefusal)
         -> MemberRow?
     {
-        let ownName = record.hosts.first { $0.pin == request.host.pin }?.name
+        let ownName = record.host(withKey: request.host.pin)?.name
         let others = members.filter { $0.name != ownName }
         let replaced = others.first { WireMember($0).hostName == request.name }
         if let row = others.first(where: { $0 != replaced && $0.peerURLs.contains(request.peerURL) }
@@ -150,8 +154,24 @@ extension Executor {
 
     // MARK: users
 
-    /// What is missing for a user and a role of this name that allow one prefix and nothing else.
-    private func changesForUser(_ name: String, prefix: Bytes) throws(CARefusal) -> [AuthCommand] {
+    /// Voids the password in a folder whose key is refused from now on, since any other certificate could present it.
+    private func changesForPasswords(from old: CARecord, to new: CARecord) -> [AuthCommand] {
+        // The lock-out itself must succeed even where users cannot change.
+        guard old.withdrawn != new.withdrawn, !refusesWrites, !standby.rollback.isActive else {
+            return []
+        }
+        let before = Set(old.refusedKeys(hasUsers: true))
+        return new.withdrawn.filter {
+            $0.hasPassword && ($0.isLockedOut || $0.isSuperseded) && !before.contains($0.pin)
+                && auth.user($0.name.utf8Bytes) != nil
+        }.map { client in .changePassword(.with { $0.name = client.name }) }
+    }
+
+    /// What is missing for a user and a role of the client's name that allow one prefix and nothing else.
+    private func changesForUser(_ request: CARequest) throws(CARefusal) -> [AuthCommand] {
+        let name = request.client.name
+        let prefix = request.prefix
+        let hash = request.passwordHash
         guard auth.isEnabled else {
             throw CARefusal(
                 "--prefix would limit nothing, because authentication is off: see \"Authentication and RBAC\" in "
@@ -180,12 +200,23 @@ extension Executor {
                         $0.permission = WirePermission(permission)
                     }))
         }
-        if user == nil {
+        // As in etcd, a user that was added without a password can never get one.
+        let isRecreated = user?.hasNoPassword == true && !hash.isEmpty
+        if isRecreated { changes.append(.deleteUser(.with { $0.name = name })) }
+        if user == nil || isRecreated {
             changes.append(
                 .addUser(
                     .with {
                         $0.name = name
-                        $0.options.noPassword = true
+                        $0.options.noPassword = hash.isEmpty
+                    }))
+        }
+        if !hash.isEmpty {
+            changes.append(
+                .changePassword(
+                    .with {
+                        $0.name = name
+                        $0.hashedPassword = hash
                     }))
         }
         return changes + [

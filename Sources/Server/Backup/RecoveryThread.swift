@@ -21,6 +21,8 @@ final class RecoveryThread: @unchecked Sendable {
         var successor: UInt64 = 0
         /// False once this member, as the writer, has stored the record with its present key.
         var isPending = false
+        /// The generation of the CA's record in the last one that this member has stored as the writer.
+        var caGeneration: UInt64 = 0
     }
 
     private let places: [EncryptedArchive]
@@ -147,6 +149,7 @@ final class RecoveryThread: @unchecked Sendable {
         found.withLock {
             $0.failure = text
             $0.isPending = !writes || failure != nil
+            if !$0.isPending { $0.caGeneration = record.ca.generation }
             if successor != 0 || failure == nil { $0.successor = successor }
         }
         return failure == nil

@@ -332,6 +332,7 @@ final class ConfigKeeper: @unchecked Sendable {
             $0.failure = failure.isEmpty ? recovery.failure : failure
             $0.successor = recovery.successor
             $0.isRecordPending = recovery.isPending
+            $0.recordedCAGeneration = recovery.caGeneration
             $0.hasInheritedSettings = !record.inherited.values.isEmpty
             $0.lacksInheritedArchive = state.archive.lacksInheritedArchive
         }

@@ -20,12 +20,13 @@ extension CAKeeper: CASigner {
         var request = CARequest.with {
             $0.action = given.action
             $0.name = given.name
+            $0.hasNewKeys = given.hasNewKeys
             $0.now = WallClock.secondsSince1970
         }
         let record = view.withLock { $0.record }
         do throws(CommandError) {
             switch given.action {
-            case .read, .revokeToken, .withdraw, .confirmClients: break
+            case .read, .revokeToken, .withdraw, .lockOut, .replaceKeys, .confirmClients: break
             case .createToken:
                 request.token.digest = given.token.digest
                 request.token.usesLeft = given.token.usesLeft
@@ -67,6 +68,7 @@ extension CAKeeper: CASigner {
                 throw .refused("a certificate lasts from a minute to ten years")
             }
             request.prefix = given.prefix
+            if !given.prefix.isEmpty { request.passwordHash = given.passwordHash }
         }
         guard let key = PublicKey(signingRequest: given.signingRequest.array) else {
             throw .refused("the signing request is not valid, or its key is not on the curve P-256")

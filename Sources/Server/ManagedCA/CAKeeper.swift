@@ -28,6 +28,7 @@ final class CAKeeper: Sendable {
     private struct Progress {
         var members: [WireMember] = []
         var stored: CARecord?
+        var hasUsers = false
         /// What this host has, and from when on new connections use it; nil after a failure.
         var own: (host: CARecord.Host, since: Tick)?
         /// In seconds since 1970.
@@ -80,6 +81,9 @@ final class CAKeeper: Sendable {
         if case .success(let copy) = Result(catching: folder.record) {
             view.withLock { $0.record = copy }
         }
+        var progress = Progress()
+        _ = read(&progress)
+        enforce(newest(progress, copy: view.withLock { $0.record }), hasUsers: progress.hasUsers)
     }
 
     /// Renews the certificates before they are loaded; the thread reports a failure later.
@@ -116,23 +120,30 @@ final class CAKeeper: Sendable {
     /// Returns the milliseconds until the next step.
     private func step(_ progress: inout Progress) -> UInt64 {
         let hasChanged = read(&progress)
+        // A disk that cannot be written must not delay a lock-out.
+        if hasChanged {
+            enforce(
+                newest(progress, copy: view.withLock { $0.record }), hasUsers: progress.hasUsers)
+        }
         let now = MonotonicClock.now
         let isRenewalDue =
             progress.failure.isEmpty && WallClock.secondsSince1970 >= progress.nextRenewal
         if hasChanged || isRenewalDue || now >= progress.nextCheck { updateFiles(&progress) }
         let record = view.withLock { $0.record }
         let request = request(for: record, progress)
-        if let request, inbox.status.raft.leader != nil,
+        if var request, inbox.status.raft.leader != nil,
             progress.lastRequest.map({
                 $0.request != request || now.since($0.time) >= Self.retryMilliseconds
             })
                 ?? true
         {
             progress.lastRequest = (request, now)
+            request.now = WallClock.secondsSince1970
             inbox.submit(.ca(request))
         }
         let report = CAReport.with {
             $0.failure = progress.failure
+            $0.managesKeys = true
             $0.generation = record.generation
             $0.phase = record.phase
             let names = progress.members.map(\.hostName)
@@ -152,7 +163,10 @@ final class CAKeeper: Sendable {
     /// Reads the record and the members; returns whether they have changed.
     private func read(_ progress: inout Progress) -> Bool {
         guard let state = records.current else { return false }
-        let hasChanged = progress.stored != state.ca || progress.members != state.members
+        let hasChanged =
+            progress.stored != state.ca || progress.members != state.members
+            || progress.hasUsers != state.hasUsers
+        progress.hasUsers = state.hasUsers
         progress.stored = state.ca
         progress.members = state.members
         return hasChanged
@@ -162,11 +176,13 @@ final class CAKeeper: Sendable {
         var failure = ""
         do throws(CommandError) {
             let own = try followAndRenew(&progress)
-            if own != progress.own?.host {
-                progress.own = (
-                    own, MonotonicClock.now.advanced(milliseconds: Self.reloadMilliseconds)
-                )
+            var since = MonotonicClock.now.advanced(milliseconds: Self.reloadMilliseconds)
+            if let (former, time) = progress.own,
+                (former.pin, former.holds, former.issuer) == (own.pin, own.holds, own.issuer)
+            {
+                since = time
             }
+            progress.own = (own, since)
         } catch {
             failure = "\(error)"
             progress.own = nil
@@ -180,20 +196,47 @@ final class CAKeeper: Sendable {
             milliseconds: failure.isEmpty ? Self.checkMilliseconds : Self.retryMilliseconds)
     }
 
+    /// The newer one of the cluster's record and this host's copy, with the withdrawals of both.
+    private func newest(_ progress: Progress, copy: CARecord) -> CARecord {
+        // A member that catches up passes through records that are older than its copy.
+        guard var stored = progress.stored, !stored.isEmpty else { return copy }
+        let now = WallClock.secondsSince1970
+        guard !stored.accepts(seed: copy),
+            stored.timeline != copy.timeline || stored.generation >= copy.generation
+        else {
+            var copy = copy
+            copy.keep(stored.withdrawn, now: now)
+            return copy
+        }
+        stored.keep(copy.withdrawn, now: now)
+        return stored
+    }
+
+    /// Refuses the keys that are locked out, and ends the connections that a rotation has made void.
+    private func enforce(_ record: CARecord, hasUsers: Bool) {
+        let policy = KeyPolicy(
+            authorities: record.authorities.flatMap { Certificate.all(pem: $0.pem) },
+            applications: record.clients.map(\.pin), refused: record.refusedKeys(hasUsers: hasUsers)
+        )
+        client.tls?.dialers?.enforce(policy)
+        for entry in metrics.clients.enforce(policy) {
+            logger.info(
+                "closed the connections of a key that is no longer accepted",
+                metadata: ["name": "\(entry.name)", "address": "\(entry.host)"])
+        }
+    }
+
     /// Returns what this host has afterward.
     private func followAndRenew(_ progress: inout Progress) throws(CommandError) -> CARecord.Host {
         let record = try withFolder { () throws(CommandError) in
             let copy = try folder.record()
-            // A member that catches up passes through records that are older than its copy.
-            guard let stored = progress.stored, !stored.isEmpty, !stored.accepts(seed: copy),
-                stored.timeline != copy.timeline || stored.generation >= copy.generation
-            else {
-                try folder.follow(copy)
-                return copy
-            }
-            try folder.follow(stored)
-            if !progress.members.isEmpty { try folder.store(progress.members) }
-            return stored
+            let record = newest(progress, copy: copy)
+            try folder.follow(record)
+            let isCurrent =
+                record.timeline == progress.stored?.timeline
+                && record.generation == progress.stored?.generation
+            if isCurrent, !progress.members.isEmpty { try folder.store(progress.members) }
+            return record
         }
         let pins = record.authorities.map(\.pin)
         var keys = try folder.caKeys().filter { pins.contains($0.publicKey.pin) }
@@ -207,40 +250,42 @@ final class CAKeeper: Sendable {
             keys = try folder.caKeys().filter { pins.contains($0.publicKey.pin) }
             view.withLock { $0.keys = keys.map(\.pem).joined() }
         }
-        progress.nextRenewal = try withFolder { () throws(CommandError) in
-            try Self.renew(configuration, logger)
+        let own = try withFolder { () throws(CommandError) in
+            // A new key would be useless without the CA's key, which signs its certificate.
+            _ = try ManagedCA(record.memberIssuer, in: folder)
+            let own = try folder.replaceKeys(following: record)
+            progress.nextRenewal = try Self.renew(configuration, logger)
+            return own
         }
-        let pin = try folder.key(of: .member).publicKey.pin
-        guard record.hosts.contains(where: { $0.pin == pin }) else {
+        guard let own else {
             throw .refused(
-                "the cluster has not recorded this host's key: replace it with \"martlet join\"")
+                "the cluster knows this member by another key, so a copy of its disk may be in use, or this disk "
+                    + "is an old one: see \"Join again\" in ManagedCA.md")
         }
         guard keys.count == pins.count else {
             throw .refused("no member has sent the new CA's key yet")
         }
-        return .with {
-            $0.name = configuration.name
-            $0.pin = pin
-            $0.holds = pins
-            $0.issuer = record.memberIssuer?.pin ?? ""
-        }
+        return record.report(of: configuration.name, withKey: own.current, next: own.next)
     }
 
     /// What the cluster has to learn from this member; nil if nothing.
     private func request(for record: CARecord, _ progress: Progress) -> CARequest? {
         guard let stored = progress.stored else { return nil }
-        if stored.accepts(seed: record) {
+        if let (host, since) = progress.own, MonotonicClock.now >= since,
+            (stored.timeline, stored.generation) == (record.timeline, record.generation),
+            stored.hosts(after: host) != stored.hosts
+        {
             return .with {
-                $0.action = .seed
-                $0.record = record.withoutTokens
+                $0.action = .acknowledge
+                $0.host = host
             }
         }
-        guard let (host, since) = progress.own, MonotonicClock.now >= since, stored == record,
-            !stored.hosts.contains(host)
-        else { return nil }
+        var merged = stored
+        merged.keep(record.withdrawn, now: WallClock.secondsSince1970)
+        guard stored.accepts(seed: record) || merged != stored else { return nil }
         return .with {
-            $0.action = .acknowledge
-            $0.host = host
+            $0.action = .seed
+            $0.record = record.withoutTokens
         }
     }
 

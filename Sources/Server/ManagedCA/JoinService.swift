@@ -41,15 +41,13 @@ final class JoinService: Sendable {
     /// Whether the cluster has recorded the certificate's key; true for any before a CA has been adopted.
     func isAdmitted(_ certificate: PeerCertificate?) -> Bool {
         let record = keeper.view.withLock { $0.record }
-        let pin = certificate?.pin
-        return record.isEmpty || record.hosts.contains { $0.pin == pin }
+        return record.isEmpty || record.host(withKey: certificate?.pin) != nil
     }
 
     /// Nil unless the host was admitted; a certificate is no proof of that, because a removed host can sign one.
     func keys(for certificate: PeerCertificate?) -> [UInt8]? {
         let view = keeper.view.withLock { $0 }
-        let pin = certificate?.pin
-        return view.record.hosts.contains { $0.pin == pin } ? Array(view.keys.utf8) : nil
+        return view.record.host(withKey: certificate?.pin) == nil ? nil : Array(view.keys.utf8)
     }
 
     /// The encoded `BackupSecrets`, for the same hosts as `keys`.

@@ -29,6 +29,15 @@ final class CertificateMetrics: Sendable {
         }
     }
 
+    var orphanedClients: [OrphanedClient] {
+        clients.orphaned.prefix(Self.clientsMax).map { entry in
+            .with {
+                $0.name = entry.name
+                $0.host = entry.host
+            }
+        }
+    }
+
     func set(_ reports: [CertificateReport]) { certificates.withLock { $0 = reports } }
 
     func register(_ registry: inout MetricRegistry) {

@@ -20,6 +20,23 @@ package func prepareProcess() {
     signal(SIGPIPE, SIG_IGN)
     MemoryMonitor.configureAllocator()
     DescriptorLimit.raise()
+    keepMemoryOutOfCoreDumps()
+}
+
+/// The memory has private keys and stored values; core(5) describes both settings.
+///
+/// The limit alone does not suffice, because the kernel ignores it if it pipes dumps to a program.
+private func keepMemoryOutOfCoreDumps() {
+    let resource = __rlimit_resource_t(RLIMIT_CORE.rawValue)
+    var limit = rlimit()
+    if getrlimit(resource, &limit) == 0 {
+        limit.rlim_cur = 0
+        setrlimit(resource, &limit)
+    }
+    let filter = open("/proc/self/coredump_filter", O_WRONLY | O_CLOEXEC)
+    guard filter >= 0 else { return }
+    _ = write(filter, "0", 1)
+    close(filter)
 }
 
 /// Opens /dev/null for any of standard input, output and error that is closed at startup.

@@ -19,6 +19,8 @@ final class ClusterRecords: @unchecked Sendable {
         /// Whether the cluster is a standby, or demoted; a standby's whole record changes too often.
         var isReadOnly = false
         var members: [WireMember] = []
+        /// Whether authentication is on.
+        var hasUsers = false
     }
 
     private let monitor = Monitor()
@@ -36,7 +38,8 @@ final class ClusterRecords: @unchecked Sendable {
                 archive: try ArchiveRecord(storedOn: connection),
                 ca: try CARecord(storedOn: connection),
                 isReadOnly: try StandbyRecord(storedOn: connection).phase.isReadOnly,
-                members: try MemberTable(connection: connection).all().map(WireMember.init))
+                members: try MemberTable(connection: connection).all().map(WireMember.init),
+                hasUsers: try MetaTable(connection: connection).value(.authEnabled) == 1)
         }
     }
 

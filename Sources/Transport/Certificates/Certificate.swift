@@ -11,6 +11,11 @@ package final class Certificate: Sendable {
     /// Takes ownership of one reference.
     init(owning handle: OpaquePointer) { self.handle = handle }
 
+    convenience init(retaining handle: OpaquePointer) {
+        X509_up_ref(handle)
+        self.init(owning: handle)
+    }
+
     deinit { X509_free(handle) }
 
     /// All certificates in a PEM file, at least one.

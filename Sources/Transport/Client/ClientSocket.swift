@@ -299,7 +299,7 @@ final class ClientSocket {
                     send(descriptor, rest.baseAddress, rest.count, Int32(MSG_NOSIGNAL))
                 }
             if count < 0, ssl == nil, errno == EINTR { continue }
-            guard count > 0 else { throw lastError() }
+            guard count > 0 else { throw writeError() }
             rest = UnsafeRawBufferPointer(rebasing: rest[count...])
         }
     }
@@ -330,6 +330,17 @@ final class ClientSocket {
             }
             throw lastError()
         }
+    }
+
+    /// With TLS 1.3, a server refuses a certificate after the client's handshake has ended, and its alert says why.
+    private func writeError() -> ClientError {
+        let isReset = [EPIPE, ECONNRESET].contains(errno)
+        let error = lastError()
+        var byte: UInt8 = 0
+        guard isReset, let ssl, SSL_read(ssl, &byte, 1) <= 0, ERR_peek_error() != 0 else {
+            return error
+        }
+        return lastError()
     }
 
     private func lastError() -> ClientError {

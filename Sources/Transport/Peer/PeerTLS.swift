@@ -37,8 +37,8 @@ public struct PeerTLSConfiguration: Sendable {
     public var isShared: Bool
     /// Whether a host without a certificate may connect to present a token.
     ///
-    /// The source address of a dialer is then not checked. Every member has the key of such a cluster's CA, so whoever
-    /// has a member's key could sign a certificate for any address.
+    /// The source address of a dialer is then not checked. Every member has the key of such a cluster's CA, so a thief
+    /// of a member's key could sign a certificate for any address.
     package var acceptsJoins = false
     /// The IP address from which connections leave while this host has it; nil lets the system choose.
     package var sourceAddress: String?
@@ -110,6 +110,8 @@ public final class PeerTLS: Sendable {
     private let configuration: PeerTLSConfiguration
     private let acceptingSource: TLSContextSource
     private let dialingSource: TLSContextSource
+    /// The certificates of inbound connections, if the cluster manages its CA.
+    package let dialers: ClientCertificates?
 
     /// This member's peer certificates as a client configuration, for HTTP requests to a peer URL.
     package var clientTLS: ClientTLS {
@@ -143,6 +145,7 @@ public final class PeerTLS: Sendable {
             }
         }
         self.configuration = configuration
+        dialers = configuration.acceptsJoins ? ClientCertificates() : nil
         let purpose: TLSPurpose = configuration.acceptsJoins ? .peerAcceptingJoins : .peerAccepting
         acceptingSource = try TLSContextSource(
             configuration.accepting,
@@ -172,7 +175,7 @@ public final class PeerTLS: Sendable {
         let source = if case .accepting = role { acceptingSource } else { dialingSource }
         var role = role
         if case .dialing = role, configuration.isShared { role = .dialing(host: nil) }
-        return TLSHandler(
+        let handler = TLSHandler(
             role: role, buffers: TLSBuffers(), context: source.current(at: now), peer: address,
             timeoutNanoseconds: limits.handshakeNanoseconds, report: report,
             inspect: { [configuration] ssl in
@@ -181,6 +184,8 @@ public final class PeerTLS: Sendable {
                     fault: Self.fault(of: ssl, remoteIP: remoteIP, configuration),
                     certificate: configuration.namesMembers ? PeerCertificate(of: ssl) : nil)
             })
+        if case .accepting = role { handler.clientCertificates = dialers }
+        return handler
     }
 
     /// Returns the reason to reject a dialer's certificate; nil if it is acceptable.

@@ -104,7 +104,7 @@ enum ChainRules {
 
     static let clientVerifyCallback: @convention(c) (Int32, OpaquePointer?) -> Int32 = {
         isGood, context in
-        if isGood == 0 { TLSHandler.noteExpiry(context) }
+        guard TLSHandler.examine(context, isGood: isGood != 0) else { return 0 }
         return isGood != 0 || ChainRules.rebuildChain(context, X509_TRUST_SSL_CLIENT)
             || ChainRules.acceptByExtendedKeyUsage(context, XKU_SSL_CLIENT) ? 1 : 0
     }

@@ -25,6 +25,8 @@ final class TLSContext: @unchecked Sendable {
     private(set) var warnings: [String] = []
     /// The error that made this context keep the previous context's certificate and key; nil if the files loaded.
     private(set) var keyPairError: TransportError?
+    /// The `keyDigest` of each certificate in the file of trusted CAs.
+    private(set) var authorities = Set<String>()
 
     /// Reads all files.
     ///
@@ -167,6 +169,7 @@ final class TLSContext: @unchecked Sendable {
             throw .tlsFile(path: file, reason: PEMFault.reason(of: file, wanted: .certificate))
         }
         SSL_CTX_set_client_CA_list(pointer, names)
+        authorities = Set(try Certificate.all(in: file).map(\.keyDigest))
         if configuration.requireClientCertificate { requireCertificate() }
     }
 

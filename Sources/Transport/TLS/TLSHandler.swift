@@ -58,7 +58,8 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
     private var lending = BufferLending()
     /// Where the client's certificate is recorded; nil for nowhere.
     var clientCertificates: ClientCertificates?
-    private var recorded: ClientCertificates.Entry?
+    /// This connection's number in `clientCertificates`.
+    private var recorded: UInt64?
 
     /// Records that OpenSSL has not read yet.
     var received = ByteBuffer()
@@ -205,14 +206,12 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         ERR_clear_error()
         let result = SSL_do_handshake(ssl)
         if result == 1 {
+            guard record(ssl, of: context.channel) else {
+                return fail(context, "its key is locked out, or its CA was retired")
+            }
             state = .open
             timeout?.cancel()
             timeout = nil
-            if let clientCertificates, let certificate = SSL_get0_peer_certificate(ssl) {
-                let entry = ClientCertificates.Entry(certificate, from: peer)
-                clientCertificates.note(entry, isRefused: false)
-                recorded = entry
-            }
             flushRecords(context)
             context.fireUserInboundEventTriggered(
                 TLSHandshakeEvent(
@@ -224,6 +223,21 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         guard SSL_get_error(ssl, result) != SSL_ERROR_WANT_READ else { return }
         let fault = ConnectionFault(failedTLS: ssl)
         fail(context, Self.failureText(of: ssl), fault)
+    }
+
+    /// Returns false if the client's key is refused.
+    private func record(_ ssl: OpaquePointer, of channel: any Channel) -> Bool {
+        guard let clientCertificates, let handle = SSL_get0_peer_certificate(ssl) else {
+            return true
+        }
+        let certificate = Certificate(retaining: handle)
+        let issuer = CertificateStore.elements(of: SSL_get0_verified_chain(ssl)).last
+        recorded = clientCertificates.opened(
+            ClientCertificates.Entry(
+                certificate, issuer: issuer.map(Certificate.init(retaining:)), from: peer),
+            pin: { certificate.pin }, trusting: tlsContext.authorities,
+            close: { channel.close(promise: nil) })
+        return recorded != nil
     }
 
     private static func failureText(of ssl: OpaquePointer) -> String {
@@ -362,26 +376,34 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         timeout = nil
         promise?.fail(ChannelError.ioOnClosedChannel)
         promise = nil
-        if let entry = recorded.take() { clientCertificates?.closed(entry) }
+        if let number = recorded.take() { clientCertificates?.closed(number) }
         if let ssl { SSL_free(ssl) }
         ssl = nil
         received = ByteBuffer()
         records = ByteBuffer()
     }
 
-    /// Records a client's certificate if its verification is failing because it has expired.
+    /// Looks at a client's own certificate during its verification, and records it if it has expired.
     ///
     /// OpenSSL checks a certificate's dates after the signatures of its whole chain.
-    static func noteExpiry(_ store: OpaquePointer?) {
-        guard X509_STORE_CTX_get_error(store) == X509_V_ERR_CERT_HAS_EXPIRED,
-            X509_STORE_CTX_get_error_depth(store) == 0,
-            let certificate = X509_STORE_CTX_get0_cert(store),
+    ///
+    /// - Returns: false if its key is locked out; the client then gets the alert of a revoked certificate.
+    static func examine(_ store: OpaquePointer?, isGood: Bool) -> Bool {
+        let hasExpired = !isGood && X509_STORE_CTX_get_error(store) == X509_V_ERR_CERT_HAS_EXPIRED
+        guard isGood || hasExpired, X509_STORE_CTX_get_error_depth(store) == 0,
+            let certificate = X509_STORE_CTX_get0_cert(store).map(Certificate.init(retaining:)),
             let ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx())
-        else { return }
-        ByteBufferBIO.with(SSL_get_rbio(OpaquePointer(ssl))) {
-            $0.clientCertificates?.note(
-                ClientCertificates.Entry(certificate, from: $0.peer), isRefused: true)
+        else { return true }
+        var isLockedOut = false
+        ByteBufferBIO.with(SSL_get_rbio(OpaquePointer(ssl))) { handler in
+            isLockedOut = handler.clientCertificates?.refuses { certificate.pin } == true
+            guard hasExpired, !isLockedOut else { return }
+            var entry = ClientCertificates.Entry(certificate, issuer: nil, from: handler.peer)
+            entry.isRefused = true
+            handler.clientCertificates?.remember(entry)
         }
+        if isLockedOut { X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED) }
+        return !isLockedOut
     }
 
     // MARK: Called by the BIO

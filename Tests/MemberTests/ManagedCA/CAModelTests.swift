@@ -19,13 +19,16 @@ private struct CAModel {
         let name: String
         var trusted: [String]
         var issuer: String
+        var key: String
+        var next: NextKey?
+        var copy = CARecord.empty
     }
 
     private var random: SeededGenerator
     private var record = CARecord.empty
     private var now = Int64(0)
     private var counter = 0
-    private var members = [Files(name: "h0", trusted: ["ca"], issuer: "ca")]
+    private var members = [Files(name: "h0", trusted: ["ca"], issuer: "ca", key: "h0")]
     private var admitted: [Files] = []
     private var clients: [Files] = []
     private var removed: [String] = []
@@ -33,6 +36,9 @@ private struct CAModel {
     private var reports: [CARecord.Host] = []
     /// Every token so far, with what it may still allow.
     private var tokens: [(digest: String, expires: Int64, users: [String], usesMax: Int)] = []
+    /// The hosts' keys when the last rotation was begun or prepared.
+    private var leaked: [String] = []
+    private var lockedOut: [String] = []
     private(set) var rotations = 0
 
     init(seed: UInt64) {
@@ -62,18 +68,22 @@ private struct CAModel {
             return false
         }
         if record.phase == .switching, changed.phase == .steady { rotations += 1 }
+        if changed.keyRound > record.keyRound, action != .seed { leaked = members.map(\.key) }
         record = changed
         return true
     }
 
     private func files(of name: String, by issuer: CARecord.Authority?) -> Files {
-        Files(name: name, trusted: record.authorities.map(\.pin), issuer: issuer?.pin ?? "")
+        Files(
+            name: name, trusted: record.authorities.map(\.pin), issuer: issuer?.pin ?? "",
+            key: name,
+            copy: record)
     }
 
     mutating func step() throws {
         now = now + 1
         counter = counter + 1
-        switch below(20) {
+        switch below(44) {
         case 0: createToken()
         case 1, 2: try admit()
         case 3, 4:
@@ -87,30 +97,46 @@ private struct CAModel {
         case 6:
             let old = record.authorities[0].pin
             let new = "ca\(counter)"
+            let hasNewKeys = record.keyRound > 0 && below(2) == 0
             send(.rotate) {
+                $0.hasNewKeys = hasNewKeys
                 $0.name = old
                 $0.authority.pin = new
             }
         case 7, 8: send(.confirmClients) { _ in }
         case 9, 10, 11: certify()
         case 12 where below(5) == 0: restore()
-        case 13...15 where !reports.isEmpty:
+        case 13 where record.phase == .steady && below(3) == 0: send(.replaceKeys) { _ in }
+        case 14 where below(5) == 0: lockOut()
+        case 15...29 where !reports.isEmpty:
             let report = reports.remove(at: below(reports.count))
             send(.acknowledge) { $0.host = report }
-        default:
-            let index = below(members.count)
-            let own = files(of: members[index].name, by: record.memberIssuer)
-            members[index] = own
-            reports.append(
-                .with {
-                    $0.name = own.name
-                    $0.pin = own.name
-                    $0.holds = own.trusted
-                    $0.issuer = own.issuer
-                })
-            reports = reports.suffix(4)
+        default: try follow(below(members.count))
         }
         try check()
+    }
+
+    /// One step of a member's `CAKeeper`.
+    private mutating func follow(_ index: Int) throws {
+        var own = files(of: members[index].name, by: record.memberIssuer)
+        own.key = members[index].key
+        own.next = members[index].next
+        switch record.step(withKey: own.key, next: own.next) {
+        case .none: break
+        case .create: own.next = NextKey(pin: "k\(counter)", round: record.keyRound)
+        case .adopt: own.key = own.next.take()?.pin ?? ""
+        case .stranger: throw Violation(text: "the record has forgotten the key of \(own.name)")
+        }
+        members[index] = own
+        reports =
+            reports.suffix(3) + [record.report(of: own.name, withKey: own.key, next: own.next)]
+    }
+
+    private mutating func lockOut() {
+        guard let client = clients.popLast(), send(.lockOut, { $0.name = client.name }) else {
+            return
+        }
+        lockedOut.append(client.key)
     }
 
     private mutating func createToken() {
@@ -148,11 +174,12 @@ private struct CAModel {
     }
 
     private mutating func certify() {
-        let own = files(of: "c\(below(2))", by: record.clientIssuer)
+        var own = files(of: "c\(below(2))", by: record.clientIssuer)
         let known = clients.first { $0.name == own.name }
+        own.key = known?.key ?? "k\(counter)"
         let client = CARecord.Client.with {
             $0.name = own.name
-            $0.pin = own.name
+            $0.pin = own.key
             $0.issuer = own.issuer
             $0.expires = .max
             $0.stored = (known ?? own).issuer
@@ -167,7 +194,10 @@ private struct CAModel {
     private mutating func restore() {
         let copy = record
         record = .with { $0.timeline = copy.timeline + 1 }
-        send(.seed) { $0.record = copy }
+        // The first host to start may have missed the last lock-outs, and the record changes before the next one does.
+        var first = copy
+        first.withdrawn = members[below(members.count)].copy.withdrawn
+        for seed in [first, copy] { send(.seed) { $0.record = seed } }
         for index in tokens.indices { tokens[index].expires = 0 }
     }
 
@@ -181,6 +211,21 @@ private struct CAModel {
         if let host = record.hosts.first(where: { removed.contains($0.name) }) {
             throw Violation(text: "the removed \(host.name) may fetch keys")
         }
+        for member in members {
+            for other in members where other.copy.hosts.contains(where: { $0.name == member.name })
+            {
+                guard other.copy.host(withKey: member.key) == nil else { continue }
+                throw Violation(text: "a restore on \(other.name) would lock \(member.name) out")
+            }
+        }
+        if record.awaited(members: members.map(\.name)).isEmpty,
+            let key = leaked.first(where: { record.host(withKey: $0) != nil })
+        {
+            throw Violation(text: "the former key \(key) still identifies a host")
+        }
+        guard lockedOut.allSatisfy(record.refusedKeys(hasUsers: false).contains) else {
+            throw Violation(text: "a key that was locked out has returned")
+        }
     }
 }
 
@@ -189,11 +234,12 @@ private struct CAModel {
     @discardableResult
     private static func run(seed: UInt64) throws -> Int {
         var model = CAModel(seed: seed)
-        for _ in 0..<500 { try model.step() }
+        for _ in 0..<1200 { try model.step() }
         return model.rotations
     }
 
-    @Test("managed CA: nobody is locked out, and only valid tokens admit")
+    @Test(
+        "managed CA: only withdrawn and replaced keys are locked out, and only valid tokens admit")
     func seeds() throws {
         #expect(try (1...100).map { try Self.run(seed: $0) }.reduce(0, +) > 50)
     }
@@ -223,38 +269,6 @@ private struct CAModel {
                 }, members: [])
             #expect(record.generation == generation)
         }
-    }
-
-    @Test(
-        "managed CA: a client that is withdrawn during a rotation stays listed until the next one")
-    func withdrawal() throws {
-        var record = CARecord.with {
-            $0.authorities = [.with { $0.pin = "old" }, .with { $0.pin = "new" }]
-            $0.phase = .awaitingClients
-            $0.clients = [
-                .with {
-                    $0.name = "shop"
-                    $0.pin = "key"
-                    $0.issuer = "new"
-                    $0.expires = 1
-                }
-            ]
-        }
-        try record.apply(
-            .with {
-                $0.action = .withdraw
-                $0.name = "shop"
-            }, members: [])
-        try record.apply(.with { $0.action = .confirmClients }, members: [])
-        #expect(record.phase == .steady && record.clients.map(\.pin) == [""])
-        try record.apply(
-            .with {
-                $0.action = .rotate
-                $0.name = "new"
-                $0.authority.pin = "next"
-            }, members: []
-        )
-        #expect(record.clients.isEmpty)
     }
 
     #if SIMULATION

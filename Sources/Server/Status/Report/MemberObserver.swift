@@ -218,6 +218,7 @@ final class MemberObserver: Sendable {
         report.space = space.report
         report.ca = metrics.certificates.ca.withLock { $0 }
         report.expiringClients = metrics.certificates.expiringClients
+        report.orphanedClients = metrics.certificates.orphanedClients
         report.restart = restartChecker.request()
         report.quotas = metrics.quotas.report
         report.standby = metrics.standby.report
