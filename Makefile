@@ -103,6 +103,8 @@ help:
 	@echo '  make power-loss      test power failures and disk errors on ext4, XFS and btrfs (needs root;'
 	@echo '                       STATES=2000, FLAGS=--help)'
 	@echo '  make restarts        compare status --can-stop with 200 real restarts, and rotate CAs in random order'
+	@echo "  make lifecycle       take clusters through an operator's actions in random order for 10 minutes (SEED=7,"
+	@echo '                       FLAGS=--help); OLD=BINARY adds upgrades from that release'
 	@echo '  make soak            inject every cluster fault in long loops (MARTLET_SOAK_SECONDS=600)'
 	@echo '  make availability    compare with etcd what clients see while one member is sick (KUBE_BIN=DIR, FLAGS=--help)'
 	@echo '  make greedy          run greedy clients for 30 minutes against members with memory limits (SEED=7, FLAGS=--help)'
@@ -284,6 +286,12 @@ soak upgrade recovery patroni: export MARTLET_FAST_FAILOVER = 1
 restarts: build
 	Tests/Conformance/tools.sh --etcd
 	$(PYTEST) --target $@ -n 4 -rfEsP
+
+# Martlet is built unless MARTLET names a binary.
+lifecycle: $(if $(filter file,$(origin MARTLET)),build)
+	Tests/Conformance/tools.sh --etcd
+	cd Tests/Conformance && ./as_root.sh $(PYTHON) -m lifecycle --martlet '$(abspath $(MARTLET))' \
+	    $(if $(OLD),--old '$(abspath $(OLD))') $(if $(or $(SEED),$(SEEDS)),--seeds $(or $(SEED),$(SEEDS))) $(FLAGS)
 
 soak: build
 	Tests/Conformance/tools.sh

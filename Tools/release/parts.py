@@ -80,6 +80,8 @@ PARTS = [
     shared("try-packages", f"SUITES=bookworm {KUBE}", WITH_KUBE, root),
     shared("later-etcd", "", SERVER, binary("ETCD_3_6")),
     shared("upgrade", f"OLD={FOLDER / PREVIOUS}/martlet", (*SERVER, "previous-release")),
+    shared("lifecycle", f"OLD={FOLDER / PREVIOUS}/martlet FLAGS='--minutes 20'", (*SERVER, "previous-release"),
+           root, program("nft")),
     Part("upgrade-unmanaged", f"make upgrade OLD={FOLDER / UNMANAGED}/martlet", (*SERVER, "unmanaged-release")),
     Part("upgrade-first", f"make upgrade OLD={FOLDER / FIRST}/martlet", (*SERVER, "first-release")),
     shared("kubernetes", f"OLD_IMAGE={FOLDER / PREVIOUS}/image.tar", (*SERVER, "previous-release"),

@@ -1,0 +1,39 @@
+"""test_lifecycle.py: two short seeds of `make lifecycle`, and its shrinking.
+
+Belongs here: that the package lifecycle works. Never here: a fault that it has found, which gets a test of its own.
+"""
+
+import pytest
+
+from lifecycle import life
+from lifecycle.catalog import AWAITING_REPAIR
+from lifecycle.life import Life, Step
+from lifecycle.world import Fault, Options
+from server import binary
+
+pytestmark = pytest.mark.martlet
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
+@pytest.mark.parametrize(("seed", "steps", "actions"), [
+    (20423, 6, {"join", "finish-rotation", "withdraw-now"}), (19013, 7, {"enable-auth", "lose-all", "months"})])
+def test_a_short_life_keeps_the_promises(seed, steps, actions):
+    # A NAT needs nft, and an IPv6 address would change how the clients of concurrent tests resolve names.
+    without = frozenset({*AWAITING_REPAIR, "nat", "ipv6", "old-release"})
+    result = life.live(seed, Options(binary(), without=without, steps=steps, patience=90))
+    assert not result.faults, result.faults[0].transcript
+    assert actions <= {step.action for step in result.steps}, "choose another seed that has these actions"
+
+
+def test_a_failure_is_shrunk_to_the_steps_and_variants_that_cause_it(monkeypatch):
+    def live(seed, options, steps):
+        names = [step.action for step in steps]
+        promise = "broken" if {"issue", "join"} <= set(names) and "nat" not in options.without else "another"
+        fault = Fault(promise, " ".join([*names, "without", *options.without]), len(steps))
+        return Life(seed, steps, [fault], {"nat", "san"}, "", 0)
+
+    monkeypatch.setattr(life, "live", live)
+    options = Options(binary())
+    failed = live(0, options, [Step(name, 0) for name in "create kill issue months kill image join renew".split()])
+    assert life.shrink(failed, failed.faults[0], options, 60).transcript == "create issue join renew without san"
