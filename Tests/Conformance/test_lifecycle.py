@@ -17,7 +17,7 @@ pytestmark = pytest.mark.martlet
 @pytest.mark.cluster
 @pytest.mark.netns
 @pytest.mark.parametrize(("seed", "steps", "actions"), [
-    (20423, 6, {"join", "finish-rotation", "withdraw-now"}), (19013, 7, {"enable-auth", "lose-all", "months"})])
+    (21193, 6, {"join", "finish-rotation", "withdraw-now"}), (9672, 7, {"enable-auth", "lose-all", "months"})])
 def test_a_short_life_keeps_the_promises(seed, steps, actions):
     # A NAT needs nft, and an IPv6 address would change how the clients of concurrent tests resolve names.
     without = frozenset({*AWAITING_REPAIR, "nat", "ipv6", "old-release"})

@@ -103,7 +103,7 @@ def named(world: World, names: list[str]) -> list[Application]:
 def rotate(world: World, _: list[str]) -> None:
     """The first command of a rotation prints the further steps."""
     if not world.is_rotating:
-        keys.begin_rotation(world)
+        keys.request_rotation(world)
     finish_rotation(world, [])
 
 

@@ -58,16 +58,19 @@ class Application:
         self.key = f"/{name}/key".encode()
         self.stored = self.loaded = Identity.read(folder, "client")
         self.connection: Client | None = None
+        self.address = issuer.address  # of the member that it has tried last
 
     def line(self, *words: object) -> list[str]:
-        """Runs martlet on the application's host. Only `status` needs the folder's variables."""
-        script = '. "$0/env"; exec "$@"' if words[0] == "status" else 'exec "$@"'
-        return ["sh", "-c", script, str(self.folder), str(self.release), *map(str, words)]
+        """Runs martlet on the application's host. `status` gets the application's files and endpoint."""
+        script = f'. "$0/env"; ETCDCTL_ENDPOINTS=https://{self.address}:2379;' if words[0] == "status" else ""
+        return ["sh", "-c", script + 'exec "$@"', str(self.folder), str(self.release), *map(str, words)]
 
-    def restart(self, member: Host) -> None:
-        self.disconnect()
+    def restart(self, members: list[Host]) -> None:
+        """It tries all its endpoints, as etcd's client does, and stays connected to the last."""
         self.loaded = self.stored
-        self.is_served(member)
+        for member in members:
+            self.disconnect()
+            self.is_served(member)
 
     def disconnect(self) -> None:
         if self.connection:
@@ -77,7 +80,8 @@ class Application:
     def is_served(self, member: Host) -> bool:
         """Uses its open connection. If that has broken, it connects to the member with the files that it has loaded."""
         for _ in range(2):
-            self.connection = self.connection or self.loaded.connect(member)
+            if not self.connection:
+                self.connection, self.address = self.loaded.connect(member), member.address
             if can_read(self.connection, self.key):
                 return True
             self.disconnect()

@@ -34,6 +34,8 @@ VARIANTS = AWAITING_REPAIR | {
     "no-reload": "An application reads its certificate only when it starts.",
     "no-timer": "An application has no daily renewal.",
     "forgotten-restart": "The operator finishes a rotation without restarting the applications.",
+    "member-down": "A member fails just before a command that needs all of them.",
+    "power-cut": "The member on a host is killed together with the operator's command.",
     "scheduled-only": "The bucket gets scheduled backups, and no archive.",
     "earlier-point": "A restore from the archive names a revision.",
     "old-release": "The cluster is created with the old release.",

@@ -24,9 +24,16 @@ def points(world: World, has_file: bool) -> list[Point]:
             and (point.backup_changes == world.backup_changes or "older-settings" not in world.without)]
 
 
+def one_of(world: World, candidates: list[Point]) -> Point:
+    point = world.random.choice(candidates)
+    if point.backup_changes != world.backup_changes:
+        world.used.add("older-settings")
+    return point
+
+
 def earlier_point(world: World) -> Point | None:
     candidates = points(world, has_file=False)[:-1]
-    return world.random.choice(candidates) if candidates and world.chooses("earlier-point") else None
+    return one_of(world, candidates) if candidates and world.chooses("earlier-point") else None
 
 
 def larger_bump(world: World, point: Point) -> str:
@@ -40,6 +47,8 @@ def accept(world: World, point: Point | None, said: str = "") -> None:
     if point and found != point.data:
         world.fail("1: a restore returns the state that was asked for", set(found.items()) ^ set(point.data.items()))
     elif not point:
+        if world.held.keys() - world.data.keys():
+            world.used.add("second-restore")
         check_restored(world, found, world.held, said)
     world.data = found
     if not point or "second-restore" in world.without:
@@ -69,7 +78,7 @@ def restore_in_place(world: World, point: Point | None, *source: object) -> None
 
 @action(UPGRADED, ALL_UP, RESUMED, Need(lambda world: points(world, has_file=True), "snapshot"))
 def restore_snapshot(world: World) -> None:
-    point = world.random.choice(points(world, has_file=True))
+    point = one_of(world, points(world, has_file=True))
     flags = ["--allow-plain"] if world.recovery_keys else []
     restore_in_place(world, point, point.file, larger_bump(world, point), *flags)
 
@@ -127,7 +136,7 @@ def has_name(host: Host, name: str) -> bool:
         Need(lambda world: points(world, has_file=True), "snapshot"), weight=0.7)
 def lose_all_and_ca(world: World) -> None:
     """A plain backup has no CA, so the cluster gets a new one, and the applications get new certificates."""
-    point, former = world.random.choice(points(world, has_file=True)), world.applications
+    point, former = one_of(world, points(world, has_file=True)), world.applications
     world.stop(*world.up())
     for identity in [Identity.read(world.members[0].pki, "admin"), *(each.stored for each in former)]:
         world.retired.append(Retired("a certificate of a former CA", identity, b"/shop/key"))
@@ -148,6 +157,8 @@ def lose_all_and_ca(world: World) -> None:
 def return_cluster(world: World) -> None:
     """The hosts that were declared lost start again, and the operator follows "The lost cluster has come back"."""
     hosts, world.predecessor = world.predecessor, []
+    if "backup-continuous" not in world.settings:
+        world.used.add("return-without-archive")
     world.start(*hosts)
     if world.predecessor_key in world.store.keys:
         world.expect("4: a replaced cluster says so", lambda: all(

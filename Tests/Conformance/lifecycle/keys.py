@@ -15,6 +15,7 @@ from managed_hosts import DAY, Done
 from .applications import Application, Identity
 from .backups import credentials, new_recovery_key, resume
 from .catalog import ALL_UP, APPLICATION, UPGRADED, Need, action
+from .checks import check_members
 from .hosts import Host
 from .members import finish_upgrade
 from .world import Retired, World
@@ -32,6 +33,12 @@ def unable(world: World, host: Host, command: str) -> tuple[list[Host], list[str
     """The members that cannot confirm a command, and the flag that shortens its wait for them."""
     hosts = world.down() + world.outdated()
     return hosts, ["--wait=3s"] if hosts and has_flag(host.release, command, "--wait") else []
+
+
+def maybe_lose_member(world: World) -> None:
+    if len(world.members) >= 3 and not world.down() and not world.outdated() and world.chooses("member-down"):
+        world.stop(world.any_member())
+        check_members(world)
 
 
 def expect_named(world: World, done: Done, hosts: list[Host]) -> None:
@@ -76,7 +83,7 @@ def issue_to(world: World, name: str) -> None:
     world.note(f"{name} {'reloads' if reloads else 'never reloads'} its files, "
                f"and has {'a' if has_timer else 'no'} daily renewal.")
     world.applications.append(Application(name, folder, host, reloads, has_timer))
-    world.applications[-1].restart(host)
+    world.applications[-1].restart(world.shuffled_members())
 
 
 @action(Need(lambda world: len(world.applications) < len(NAMES)), weight=1.5)
@@ -95,7 +102,7 @@ def renew_folder(world: World, application: Application) -> None:
     world.must(application, "ca", "renew", application.folder, *flags)
     application.stored = Identity.read(application.folder, "client")
     if application.reloads:
-        application.restart(world.any_member())
+        application.restart(world.shuffled_members())
 
 
 @action(APPLICATION, weight=0.5)
@@ -139,6 +146,7 @@ def lock_out(world: World, name: str) -> None:
 
 @action(Need(lambda world: has_flag(world.options.release, "withdraw", "--now")), UPGRADING, APPLICATION)
 def withdraw_now(world: World) -> None:
+    maybe_lose_member(world)
     lock_out(world, world.random.choice(world.applications).name)
 
 
@@ -154,7 +162,14 @@ def copy_member_keys(world: World) -> None:
 
 @action(Need(lambda world: not world.is_rotating), UPGRADING)
 def begin_rotation(world: World) -> None:
+    if not world.is_paused:
+        maybe_lose_member(world)
+    request_rotation(world)
+
+
+def request_rotation(world: World) -> None:
     if world.is_paused:
+        world.start(*world.down())
         resume(world)
     copy_member_keys(world)
     host = upgraded_member(world)
@@ -184,11 +199,11 @@ def finish_rotation(world: World) -> None:
         renew_folder(world, application)
         if not forgets:
             restart_application(world, application)
-    was_killed, host = world.kills_next, world.any_member()
+    host = world.any_member()
     done = world.attempt(host, "ca", "rotate", "--clients-updated")
-    # A killed command may have finished the work. If a host has left meanwhile, it asks for another rotation.
+    # If a host has left meanwhile, the command finishes, and asks for another rotation.
     state = world.document(host, "ca", "status")
-    if state["rotation"] != "none" or not (was_killed or state["exposed_to"]):
+    if state["rotation"] != "none" or not state["exposed_to"]:
         world.require(done)
     for identity in {*former, *(each.stored for each in world.withdrawn)}:
         if identity.is_signed_by(world.old_ca):
@@ -202,7 +217,7 @@ def finish_rotation(world: World) -> None:
 
 def restart_application(world: World, application: Application) -> None:
     world.note(f"{application.name} restarts.")
-    application.restart(world.any_member())
+    application.restart(world.shuffled_members())
 
 
 @action(UPGRADED, ALL_UP, weight=1.5)

@@ -51,7 +51,6 @@ def create(world: World) -> None:
     is_current = world.release == world.options.release
     if is_current and world.chooses("san"):
         world.names = ["etcd.example.test"]
-    world.kills_next = "kill" not in world.without and world.random.random() < 0.2
     create_cluster(world, world.new_host())
     if is_current:
         invitation(world)

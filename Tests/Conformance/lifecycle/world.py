@@ -156,6 +156,9 @@ class World(Model):
     def any_member(self) -> Host:
         return self.random.choice(self.up())
 
+    def shuffled_members(self) -> list[Host]:
+        return self.random.sample(self.up(), len(self.up()))
+
     def days_left(self, identity: Identity) -> float:
         return (identity.expiry - time.time()) / DAY - self.days
 
@@ -207,14 +210,17 @@ class World(Model):
         return Done(words, child.returncode, output, errors)
 
     def attempt(self, host: Host, *words: object, variables: dict[str, str] | None = None) -> Done:
-        """Runs a command that may be repeated after an interruption. After the action `kill`, it is interrupted."""
-        if self.kills_next:
+        """Runs a command that may be repeated after an interruption. Some are killed, and all after `kill`."""
+        if self.kills_next or ("kill" not in self.without and self.random.random() < 0.15):
             self.kills_next = False
             killer = {"LD_PRELOAD": f"{self.site.library} {shim('kill_at', self.site.folder)}",
                       "KILL_AT": str(self.random.randint(1, 8))}
-            done = self.run(host, *words, variables=(variables or {}) | killer, seconds=2 ** self.random.uniform(-5, 0))
+            done = self.run(host, *words, variables=(variables or {}) | killer, seconds=2 ** self.random.uniform(-5, 2))
             if done.returncode >= 0:
                 return done
+            if host.is_up and not self.down() and self.chooses("power-cut"):
+                self.stop(host)
+                self.start(*self.members)
         return self.run(host, *words, variables=variables)
 
     def require(self, done: Done) -> Done:
