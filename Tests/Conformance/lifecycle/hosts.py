@@ -13,7 +13,8 @@ from contextlib import closing
 from pathlib import Path
 
 from launch.processes import wait_until
-from managed_hosts import ManagedHost, Site
+from managed_hosts import Done, ManagedHost, Site
+from migration import tool
 from server import binary
 
 NAT_RULES = """table ip nat {{
@@ -88,6 +89,12 @@ class Host(ManagedHost):
             position = len(self.site.network.launcher(self.node))
             line[position:position] = ["sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(self.names)]
         return line
+
+    def etcdctl(self, *words: str) -> Done:
+        """It runs on the host, because `martlet env` may name a local address. Some commands have no timeout."""
+        script = self.run("env").stdout + 'exec timeout 20 "$@"'
+        line = [*self.site.network.launcher(self.node), "sh", "-c", script, "sh", tool("etcdctl-3.5"), *words]
+        return subprocess.run(line, env=self.environment, capture_output=True, text=True)
 
     def launch(self) -> None:
         self.member.command, self.member.environment = self.line(), self.environment

@@ -20,7 +20,7 @@ import grpc
 
 from client import Client
 from launch.processes import clean_environment
-from managed_hosts import DAY, Done, Site, etcdctl
+from managed_hosts import DAY, Done, Site
 from shims import shim
 
 from .applications import Application, Identity
@@ -244,11 +244,9 @@ class World(Model):
         self.lines.append(f"{host.name}$ etcdctl {shlex.join(words)}")
 
         def problem() -> str | None:
-            try:
-                etcdctl(host, *words)
-            except subprocess.CalledProcessError as error:
-                return None if re.search("already exists|not found", error.stderr) else error.stderr
-            return None
+            done = host.etcdctl(*words)
+            is_made = done.returncode == 0 or re.search("already exists|not found", done.stderr)
+            return None if is_made else f"{done.stderr}[exit status {done.returncode}]"
         self.expect(f"4: etcdctl {words[0]} {words[1]} works", problem, is_fatal=True)
 
     def document(self, host: Host | Application, *words: object, variables: dict[str, str] | None = None) -> Any:
