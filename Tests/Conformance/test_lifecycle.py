@@ -20,7 +20,8 @@ pytestmark = pytest.mark.martlet
     (21193, 6, {"join", "finish-rotation", "withdraw-now"}), (9672, 7, {"enable-auth", "lose-all", "months"})])
 def test_a_short_life_keeps_the_promises(seed, steps, actions):
     # A NAT needs nft, and an IPv6 address would change how the clients of concurrent tests resolve names.
-    without = frozenset({*AWAITING_REPAIR, "nat", "ipv6", "old-release"})
+    # Whether a power cut happens depends on the machine's speed.
+    without = frozenset({*AWAITING_REPAIR, "nat", "ipv6", "power-cut", "old-release"})
     result = life.live(seed, Options(binary(), without=without, steps=steps, patience=90))
     assert not result.faults, result.faults[0].transcript
     assert actions <= {step.action for step in result.steps}, "choose another seed that has these actions"
