@@ -117,6 +117,13 @@ struct EndpointFlags {
         return all
     }
 
+    /// A copy of these settings that accepts a member's certificate at any address.
+    var acceptingAnyHost: EndpointFlags {
+        var other = self
+        other.tls.checksHost = false
+        return other
+    }
+
     /// This command's client certificate and the CA that expires last, as far as they are used and readable.
     var certificates: [CertificateReport] {
         guard urls.contains(where: \.scheme.isSecure) else { return [] }
@@ -169,6 +176,8 @@ struct EndpointFlags {
             if let folder, InputFile.isFile(folder.certificateFile(of: .admin)) {
                 tls.certificateFile = folder.certificateFile(of: .admin)
                 tls.keyFile = folder.keyFile(of: .admin)
+                var poll = Poll(seconds: 1)
+                while folder.isReplacingAdministrator, poll.pause() {}
             }
         }
         // A list that has this member is newer than the flags, unless all members have moved.

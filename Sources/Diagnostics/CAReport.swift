@@ -15,6 +15,10 @@ package struct CAReport: FieldMessage {
     package var awaited: [String] = []
     /// False for a release that neither replaces its own key nor locks others out.
     package var managesKeys = false
+    /// Whether any key is locked out.
+    package var refusesKeys = false
+    /// See `CARecord.isPreparedForRotation`.
+    package var isPrepared = false
 
     package static var empty: Self { Self() }
 
@@ -26,6 +30,8 @@ package struct CAReport: FieldMessage {
         try fields.field(4, &exposedTo)
         try fields.field(5, &awaited)
         try fields.field(6, &managesKeys)
+        try fields.field(7, &refusesKeys)
+        try fields.field(8, &isPrepared)
     }
 }
 

@@ -23,6 +23,12 @@ extension Survey {
                 evidence: ["It lacks --martlet-ca-dir, or runs a release before 0.11.0."],
                 fix: "On \(name), run \"martlet ca adopt\".")
         }
+        guard ca.managesKeys || !reporting.contains(where: { $0.report.ca?.refusesKeys == true })
+        else {
+            return Finding(
+                .caMember, impact: .risk, summary: "\(name) accepts keys that were locked out.",
+                evidence: ["It runs a release before 0.12.0."], fix: "Upgrade \(name).")
+        }
         guard !ca.failure.isEmpty else { return nil }
         return Finding(
             .caMember, impact: .risk, summary: "\(name) cannot maintain its certificates.",
@@ -44,20 +50,25 @@ extension Survey {
     }
 
     private func rotation(_ ca: CAReport) -> Finding? {
-        guard ca.phase != .steady || !ca.awaited.isEmpty else { return nil }
-        let awaitsClients = ca.phase == .awaitingClients
+        guard ca.phase != .steady || ca.isPrepared else { return nil }
+        let awaited = ca.awaited.isEmpty ? "your next command" : ca.awaited.joined(separator: ", ")
+        let fix =
+            if ca.phase == .awaitingClients {
+                "Once every application has renewed its files and loaded them, run \"martlet ca rotate "
+                    + "--clients-updated\" on a member."
+            } else if ca.phase == .switching {
+                "Start, repair or remove any of those members that is down. The rotation then finishes by itself."
+            } else if ca.awaited.isEmpty {
+                "Run \"martlet ca rotate\" on a member."
+            } else {
+                "Start, repair or remove those members, and run \"martlet ca rotate\" on a member."
+            }
         return Finding(
             .caRotation, impact: .risk,
             summary: "The rotation of the CA is not finished, so the old CA is still trusted.",
             evidence: [
-                "It waits for "
-                    + (awaitsClients ? "your confirmation" : ca.awaited.joined(separator: ", "))
-                    + "."
+                "It waits for \(ca.phase == .awaitingClients ? "your confirmation" : awaited)."
             ],
-            fix: awaitsClients
-                ? "Once every application has renewed its files and loaded them, run \"martlet ca rotate "
-                    + "--clients-updated\" on a member."
-                : "Start, repair or remove those members, and run \"martlet ca rotate\" on a member."
-        )
+            fix: fix)
     }
 }

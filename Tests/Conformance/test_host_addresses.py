@@ -3,8 +3,10 @@
 Belongs here: second, floating and public addresses, and clones. Never here: tokens (test_join.py).
 """
 
+import re
 import shutil
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -46,11 +48,35 @@ def test_a_second_and_a_floating_address_and_a_cluster_that_is_still_starting(ma
     clone.refused(*first.invite(), f"--dir={clone.folder}", saying="If it is a clone")
 
 
+def test_a_running_clone_of_a_member_that_listens_on_all_addresses_does_not_join(managed):
+    [member], clone = managed.cluster(1), managed.host()
+    member.member.stop()
+    member.settings.write_text(re.sub(rf"(?m)^(ETCD_LISTEN.*//){member.address}", r"\g<1>0.0.0.0",
+                                      member.settings.read_text()))
+    shutil.copytree(member.folder, clone.folder)
+    clone.settings.write_text(member.settings.read_text().replace(str(member.folder), str(clone.folder)))
+    member.start()
+    words = member.invite()
+    # The command tells the two processes apart by the second in which they started.
+    time.sleep(3)
+    clone.member.start()
+    wait_until(lambda: clone.member.says("ready to serve"), "the clone serves")
+    clone.refused(*words, f"--dir={clone.folder}", saying="If it is a clone")
+    assert "admitted already" in member.run(*words, f"--dir={member.folder}").stdout
+
+
 def test_a_member_serves_its_own_commands_where_its_public_address_does_not_lead_back(managed):
     host = managed.host()
     assert "A NAT must forward" in host.run("cluster", "create", *host.own, "--address=198.19.0.7").stdout
     host.member.start()
     assert host.invite()[1] == "198.19.0.7"
+
+    # The address was mistyped.
+    host.member.stop()
+    host.settings.write_text(host.settings.read_text().replace("198.19.0.7", host.address))
+    host.start()
+    wait_until(lambda: host.invite()[1] == host.address, "the new address", interval=0.5)
+    managed.host().join(host.invite())
 
 
 def test_a_member_with_its_own_certificate_can_connect_from_its_advertised_address(managed):

@@ -97,7 +97,9 @@ def test_a_member_that_is_down_is_named_and_its_older_record_takes_no_lock_out_b
     first.run("snapshot", "save", snapshot := managed.folder / "snapshot")
     wait_until(lambda: b"shop" in (third.pki / "ca.record").read_bytes(), "the copy of the record")
     third.member.stop()
-    first.refused("ca", "withdraw", "shop", "--now", saying="have not confirmed it: n3 (it does not respond)")
+    said = first.run("ca", "withdraw", "shop", "--now", status=1).stderr
+    [key] = [each["key"] for each in first.document("ca", "status")["certificates"] if each["name"] == "shop"]
+    assert "have not confirmed it: n3 (it does not respond)" in said and f"withdraw {key[:8]} --now" in said
     assert not writes(first, application(shop))
     for host in hosts:
         host.member.kill()
@@ -135,7 +137,14 @@ def test_a_former_key_works_beside_its_successor_only_without_users(managed):
     assert logs_in(patroni) and writes(member, application(patroni), b"/service/leader")
     assert (patroni / "password").stat().st_mode & 0o077 == 0
     martlet("ca", "renew", patroni)
+    member.run("snapshot", "save", before := managed.folder / "before")
     member.run("ca", "withdraw", "pg", "--now")
+    assert not logs_in(patroni)
+    newest = issue(member, "pg", "newest", "--prefix=/service/", "--with-password")
+    member.run("snapshot", "save", after := managed.folder / "after")
+    restore_alone(member, after)
+    assert logs_in(newest)
+    restore_alone(member, before)
     assert not logs_in(patroni)
 
 
@@ -151,6 +160,8 @@ def test_a_rotation_retires_a_copied_disk_and_names_the_clients_that_it_leaves_b
     third.start()
     second.member.kill()
     second.start()
+    first.refused("ca", "rotate", "--clients-updated", saying="has only begun")
+    assert "ca-rotation" in first.findings()
     with closing(Watcher(second, shop)) as unreloaded, closing(Watcher(third, copies[0], "admin")) as intruder:
         first.run("ca", "rotate")
         martlet("ca", "renew", shop)

@@ -200,6 +200,8 @@ def test_a_cluster_from_init_adopts_its_ca_under_load(managed):
         host.await_service()
     managed.host().join(hosts[1].invite())
     assert "DNS:etcd.example" in openssl("x509", "-in", managed.hosts[-1].pki / "member.pem", "-text")
+    assert "The folder admin" in hosts[0].run("ca", "rotate").stdout
+    assert "withdrawn" in martlet("ca", "renew", out / "admin", status=1).stderr
     for host in managed.hosts:
         host.shift_clock(700 * DAY)
     wait_until(lambda: all(host.lasts(1000 * DAY) for host in managed.hosts), "the renewals")

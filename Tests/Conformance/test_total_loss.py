@@ -89,7 +89,7 @@ def test_a_replacement_has_the_data_the_settings_and_the_ca(managed):
             assert not any(plain in content for plain in (SECRET, b"PRIVATE KEY", b"AGE-SECRET-KEY"))
 
         # A lost host's key must not open the new CA's.
-        new[0].refused("ca", "rotate", saying="backup encrypt --rotate")
+        new[0].refused("ca", "rotate", "--key-rotated", saying="backup encrypt --rotate")
         newest = new[0].run("backup", "encrypt", "--rotate").stdout
         new[0].run("ca", "rotate", "--key-rotated")
         timeline = new[0].document("backup", "check")["timeline"]

@@ -73,7 +73,9 @@ enum ApplicationCommands {
         }
         guard
             password == nil
-                || response.record.clients.contains(where: { $0.name == name && $0.hasPassword })
+                || response.record.clients.contains(where: {
+                    $0.name == name && !$0.passwordDigest.isEmpty
+                })
         else {
             throw .refused(
                 "a member runs a release that sets no password: upgrade all members, run \"martlet ca withdraw "
@@ -231,22 +233,29 @@ enum ApplicationCommands {
         let name = flags.files[0]
         let client = try CAClient(flags)
         guard try flags.boolean("now") else {
-            _ = try client.call(.withdraw) { $0.name = name }
+            let record = try client.call(.withdraw) { $0.name = name }.record
+            let remedy =
+                record.keys(named: name).isEmpty
+                ? "The leader's release does not remember the key, so only \"martlet ca rotate\" can lock it out."
+                : "To lock it out, repeat this command with --now."
             return Console.printLine(
                 """
                 \(RowText.line(name)) can no longer renew its certificate, which works until it expires.
-                To lock it out, repeat this command with --now.
+                \(remedy)
                 """)
         }
         let response = try client.call(.lockOut) { $0.name = name }
         let keys = response.record.keys(named: name)
-        guard !keys.isEmpty, keys.allSatisfy(\.isLockedOut) else {
+        guard let newest = keys.last, keys.allSatisfy(\.isLockedOut) else {
             throw .refused(
                 "nothing was changed, because the leader's release cannot lock a key out: upgrade all members"
             )
         }
+        // By the time that the command is repeated, the name may also stand for a successor.
         try client.awaitConfirmation(
-            of: response, as: "the lock-out", until: MonotonicClock.nanoseconds + lockOutNanoseconds
+            of: response, as: "the lock-out",
+            again: "\"martlet ca withdraw \(newest.pin.prefix(CARecord.shownPinLength)) --now\"",
+            until: MonotonicClock.nanoseconds + lockOutNanoseconds
         )
         client.awaitBackup(of: response.record)
         Console.printLine(

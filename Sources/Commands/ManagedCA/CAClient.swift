@@ -51,9 +51,14 @@ struct CAClient {
     ///
     /// The record alone cannot show that, because a copy of a member's disk could have reported in its name.
     ///
-    /// - Parameter change: names what the members have to confirm.
+    /// - Parameters:
+    ///   - change: names what the members have to confirm.
+    ///   - again: the command that waits for them again.
     @discardableResult
-    func awaitConfirmation(of response: CAResponse, as change: String, until deadline: UInt64)
+    func awaitConfirmation(
+        of response: CAResponse, as change: String, again: String = "this command",
+        until deadline: UInt64
+    )
         throws(CommandError) -> Survey
     {
         var poll = Poll(until: deadline)
@@ -70,7 +75,7 @@ struct CAClient {
                 throw .refused(
                     RowText.line(
                         "\(change) is recorded, but these members have not confirmed it: "
-                            + "\(late.joined(separator: ", ")). See \"martlet status\", and run this command again"
+                            + "\(late.joined(separator: ", ")). See \"martlet status\", and run \(again) again"
                     ))
             }
         }
@@ -103,6 +108,11 @@ struct CAClient {
         if error == .refused(EtcdError.administratorRequired.status) {
             return
                 "this needs the administrator's certificate: run it as root on a member, without ETCDCTL_ variables"
+        }
+        guard error.fault != .rejectedCertificate else {
+            return
+                "\(error). The key is locked out, or its CA was retired: copy a folder that still works, or issue a "
+                + "new one"
         }
         guard error.fault == .untrustedCertificate else { return nil }
         return

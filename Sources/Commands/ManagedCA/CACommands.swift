@@ -47,7 +47,10 @@ enum CACommands {
             }
             return try format.finish([
                 ("cas", JSON(strings: record.authorities.map(\.pin))),
-                ("rotation", JSON(phaseName(record.phase))),
+                (
+                    "rotation",
+                    JSON(record.isPreparedForRotation ? "replacing-keys" : phaseName(record.phase))
+                ),
                 ("exposed_to", JSON(strings: record.exposed(members: members))),
                 ("certificates", JSON(objects)),
             ])
@@ -59,6 +62,9 @@ enum CACommands {
         Console.printLine(
             TextTable.lines([["NAME", "KIND", "KEY", "CA", "EXPIRES"]] + rows).joined(
                 separator: "\n"))
+        guard !record.isPreparedForRotation else {
+            return Console.printLine("\nThe rotation has no new CA yet: run \"martlet ca rotate\".")
+        }
         guard record.phase != .steady, let new = record.authorities.last else { return }
         let next =
             record.phase == .awaitingClients

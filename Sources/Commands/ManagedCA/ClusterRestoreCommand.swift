@@ -228,7 +228,7 @@ enum ClusterRestoreCommand {
         var record = lost.record.ca
         try folder.add(keys: lost.record.caKeys, among: record.authorities.map(\.pin))
         record.generation += 1
-        record.keep(lost.heir.ca.withdrawn, now: WallClock.secondsSince1970)
+        record.keep(from: lost.heir.ca, now: WallClock.secondsSince1970)
         try folder.found(record, as: plan.name, sharing: hosts)
     }
 

@@ -79,6 +79,8 @@ enum CreateCommand {
         let data =
             hasStore ? "takes over the data in \(old)" : "starts empty, because \(old) has no store"
         try confirm(plan, settings, data: data, on: host, flags) {
+            // A mistyped address looks like a NAT.
+            if plan.isBehindNAT, isatty(STDIN_FILENO) == 1 { return true }
             // The package's node always has a store, unless its disk is not mounted.
             guard hasStore else { return host.hasService }
             // A node with users does not tell an anonymous client whether it has keys.

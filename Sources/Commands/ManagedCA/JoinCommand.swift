@@ -80,7 +80,7 @@ enum JoinCommand {
         let pin = try host.folder.key(of: .member).publicKey.pin
         let client = CAClient(EndpointFlags(local: try host.member().member))
         do throws(CommandError) {
-            return try client.call(.read).record.hosts.contains { $0.pin == pin }
+            return try client.call(.read).record.host(withKey: pin) != nil
         } catch {
             // Its certificate may be from a retired CA. A host without data can safely present the token again.
             guard try StoppedStore.exists(in: host.dataDirectory) else { return false }

@@ -152,7 +152,15 @@ struct LostCluster {
         let results = Parallel<Bool>.map(
             urls, until: MonotonicClock.nanoseconds + Self.connectNanoseconds
         ) { url in
-            pins.contains { JoinConnection.hasMember(host: url.host, port: url.port, pin: $0) }
+            pins.contains { pin in
+                if case .success = Result(catching: {
+                    try JoinConnection(host: url.host, port: url.port, pin: pin)
+                }) {
+                    true
+                } else {
+                    false
+                }
+            }
         }
         let alive = zip(urls, results).filter { $1 == true }.map(\.0.description)
         guard !alive.isEmpty else { return }

@@ -215,7 +215,7 @@ struct ManagedHost {
         else { return }
         throw .refused(
             "this host is set up already as \(configuration.name) at \(url?.host ?? ""), and --name, --address and "
-                + "--san cannot change that: see \"Join again\" in ManagedCA.md")
+                + "--san cannot change that: see \"Change a name or an address\" in ManagedCA.md")
     }
 
     /// Refuses ports that the member could not open; those of a running single node do not count.
@@ -238,28 +238,6 @@ struct ManagedHost {
         Console.printLine(
             "\(plan.peer.host) is not an address of this host, so the member listens on all that it has. A NAT must "
                 + "forward the ports \(plan.client.port) and \(plan.peer.port) to it.")
-    }
-
-    /// Refuses a host that has the files of a member whose address is another host's.
-    func checkIsNoClone() throws(CommandError) {
-        let configuration = try member().configuration
-        guard let listening = configuration.listenPeerURLs.first,
-            let advertised = configuration.initialAdvertisePeerURLs.first,
-            let pin = try folder.record().memberIssuer?.pin
-        else { return }
-        func responds(at host: String, port: Int) -> Bool {
-            JoinConnection.hasMember(host: host, port: port, pin: pin)
-        }
-        let isElsewhere =
-            ["0.0.0.0", "::"].contains(listening.host)
-            ? responds(at: advertised.host, port: advertised.port)
-                && !responds(at: "127.0.0.1", port: listening.port)
-            : HostAddresses.obstacle(host: listening.host, port: 0) != nil
-        guard isElsewhere else { return }
-        throw .refused(
-            "this host has the files of the member \(configuration.name), but not its address \(advertised.host). "
-                + "If it is a clone, stop its member, move \(settingsFile), \(folder.path) and its data directory "
-                + "away, and run this command again")
     }
 
     // MARK: the service

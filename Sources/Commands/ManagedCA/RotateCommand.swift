@@ -43,11 +43,11 @@ enum RotateCommand {
         var response = try client.call(.read)
         let before = response.record
         guard !isConfirmed || before.phase != .steady else {
-            // The members finish a confirmed rotation even if the command was interrupted.
-            try checkNotExposed(before)
-            guard before.hostsWithOldKeys.isEmpty else {
+            guard !before.isPreparedForRotation else {
                 throw .refused("the rotation has only begun: run \"martlet ca rotate\" first")
             }
+            // The members finish a confirmed rotation even if the command was interrupted.
+            try checkNotExposed(before)
             let survey = try client.awaitConfirmation(
                 of: response, as: "the present CA", until: deadline)
             Console.printLine(
@@ -64,7 +64,9 @@ enum RotateCommand {
             }
             try client.awaitConfirmation(
                 of: response, as: "the replacement of the members' keys", until: deadline)
-            if try !flags.boolean("key-rotated") { try checkHasNoRecoveryKey(flags) }
+            // A recovery key from before the members had new keys may have been fetched with an old one.
+            let isPrepared = before.isPreparedForRotation && before.hostsWithOldKeys.isEmpty
+            if try !flags.boolean("key-rotated") || !isPrepared { try checkHasNoRecoveryKey(flags) }
         }
         response = try client.call(
             isConfirmed && before.phase == .awaitingClients ? .confirmClients : .rotate
@@ -86,6 +88,11 @@ enum RotateCommand {
         client.awaitBackup(of: record)
         guard record.phase == .steady else { return instruct(record) }
         try checkNotExposed(record)
+        guard record.authorities[0].keyRound > 0 else {
+            throw .refused(
+                "the CA is replaced, but an earlier release began this rotation and kept the members' own keys: run "
+                    + "\"martlet ca rotate\" again")
+        }
         Console.printLine(
             "The rotation is complete: the members have dropped the old CA, and applications do at their next renewal."
         )
@@ -160,6 +167,13 @@ enum RotateCommand {
             RowText.line(
                 "All members trust the new CA. These have its key: \(record.hosts.map(\.name).joined(separator: ", "))."
             ))
+        if record.liveWithdrawn(now: WallClock.secondsSince1970).contains(where: {
+            $0.name == CARecord.administrator
+        }) {
+            Console.printLine(
+                "The folder admin of \"martlet init\" ends with the old CA, so run the last step on a member."
+            )
+        }
         if !late.isEmpty {
             Console.printLine(
                 RowText.line(

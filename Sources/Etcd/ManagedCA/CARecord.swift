@@ -23,6 +23,8 @@ package struct CARecord: FieldMessage, Hashable {
         package var pem = ""
         /// The names of former hosts that have had the key.
         package var exposedTo: [String] = []
+        /// The `CARecord.keyRound` of the rotation that made it; 0 if that kept the hosts' keys, or there was none.
+        package var keyRound: UInt64 = 0
 
         package static var empty: Self { Self() }
 
@@ -32,6 +34,7 @@ package struct CARecord: FieldMessage, Hashable {
             try fields.field(1, &pin)
             try fields.field(2, &pem)
             try fields.field(3, &exposedTo)
+            try fields.field(4, &keyRound)
         }
     }
 
@@ -103,8 +106,8 @@ package struct CARecord: FieldMessage, Hashable {
         package var lifetimeSeconds: Int64 = 0
         /// The pin of the CA of the certificate that it last reported to have stored.
         package var stored = ""
-        /// Whether its folder also has the password of its user.
-        package var hasPassword = false
+        /// If its folder has a password, the SHA-256 digest of that password's hash, in hexadecimal.
+        package var passwordDigest = ""
         /// Whether the members refuse this withdrawn key.
         package var isLockedOut = false
         /// Whether the name of this withdrawn key was issued again.
@@ -121,7 +124,7 @@ package struct CARecord: FieldMessage, Hashable {
             try fields.field(4, &expires)
             try fields.field(5, &lifetimeSeconds)
             try fields.field(6, &stored)
-            try fields.field(7, &hasPassword)
+            try fields.field(7, &passwordDigest)
             try fields.field(8, &isLockedOut)
             try fields.field(9, &isSuperseded)
         }
@@ -144,7 +147,7 @@ package struct CARecord: FieldMessage, Hashable {
     package var sharedHosts: [String] = []
     /// The keys that were once in `clients`, oldest first.
     package var withdrawn: [Client] = []
-    /// Counts how often the hosts were asked to replace their keys.
+    /// Grows when the hosts are asked to replace their keys; it follows the clock, so a restore repeats no value.
     package var keyRound: UInt64 = 0
 
     /// The common name of the administrator's certificate.
@@ -153,6 +156,11 @@ package struct CARecord: FieldMessage, Hashable {
     package static var empty: Self { Self() }
 
     package var isEmpty: Bool { authorities.isEmpty }
+
+    /// Whether a rotation has begun with the hosts' keys, but has no new CA yet.
+    package var isPreparedForRotation: Bool {
+        phase == .steady && keyRound > authorities.first?.keyRound ?? 0
+    }
 
     /// The CA that signs the certificates of members and of their local administrators.
     package var memberIssuer: Authority? {

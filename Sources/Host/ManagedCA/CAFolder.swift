@@ -106,6 +106,14 @@ package struct CAFolder: Sendable {
         return key
     }
 
+    /// Whether the administrator's key is newer than its certificate, as it is for a moment during a rotation.
+    package var isReplacingAdministrator: Bool {
+        guard case .success(let key) = Result(catching: { try PrivateKey(in: keyFile(of: .admin)) })
+        else { return false }
+        return readableCertificates(in: certificateFile(of: .admin)).first?.belongs(to: key)
+            == false
+    }
+
     /// Takes this host's next step in replacing its keys, which `renew` must follow.
     ///
     /// - Returns: the pins of its keys; nil if the record knows this host by another key.

@@ -30,7 +30,9 @@ extension CARecord {
         guard client.issuer == clientIssuer?.pin,
             isNew || client.lifetimeSeconds == known?.lifetimeSeconds
         else { throw CARefusal("the member that was asked is lagging", isTransient: true) }
-        client.hasPassword = known?.hasPassword ?? !request.passwordHash.isEmpty
+        let hash = request.passwordHash
+        client.passwordDigest =
+            known?.passwordDigest ?? (hash.isEmpty ? "" : JoinToken.digest(of: hash))
         guard known == nil else {
             clients = clients.map { $0.name == client.name ? client : $0 }
             return
@@ -106,8 +108,10 @@ extension CARecord {
         withdrawn.filter { $0.isLockedOut || hasUsers && $0.isSuperseded }.map(\.pin)
     }
 
-    /// Adds the withdrawals of another copy, which a restore or a leader of an older release has dropped.
-    package mutating func keep(_ others: [Client], now: Int64) {
+    /// Adds the withdrawals and names of another copy, which a restore or a leader of an older release has dropped.
+    package mutating func keep(from copy: CARecord, now: Int64) {
+        if sharedHosts.isEmpty { sharedHosts = copy.sharedHosts }
+        let others = copy.withdrawn
         #if SIMULATION
             if CABug.lockOutForgotten.isPlanted { return }
         #endif

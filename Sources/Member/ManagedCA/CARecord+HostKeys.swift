@@ -34,6 +34,8 @@ package enum KeyStep: Equatable {
 }
 
 extension CARecord {
+    mutating func beginKeyRound(now: Int64) { keyRound = max(keyRound + 1, UInt64(clamping: now)) }
+
     package func step(withKey current: String, next: NextKey?) -> KeyStep {
         guard let host = host(withKey: current) ?? host(withKey: next?.pin) else {
             return .stranger
@@ -97,7 +99,8 @@ extension CARecord {
         guard !late.isEmpty else { return [] }
         let successors = late.map(\.successor).filter { !$0.isEmpty }
         let silent = hosts.filter {
-            $0.keyRound < keyRound || !successors.allSatisfy($0.knows.contains)
+            $0.keyRound < keyRound && $0.successor.isEmpty
+                || !successors.allSatisfy($0.knows.contains)
         }
         return (silent.isEmpty ? late : silent).map(\.name)
     }

@@ -44,7 +44,7 @@ extension CARecord {
         case .withdraw, .lockOut: try withdraw(request)
         case .replaceKeys:
             forget { !members.contains($0.name) }
-            keyRound += 1
+            beginKeyRound(now: request.now)
         case .rotate: try rotate(request, members: members)
         case .confirmClients: try confirmClients(now: request.now)
         case .acknowledge: hosts = hosts(after: request.host)
@@ -82,7 +82,9 @@ extension CARecord {
             timeline = former.timeline
             seededGeneration = copy.generation
         }
-        if !isEmpty { keep(former.withdrawn + copy.withdrawn, now: now) }
+        guard !isEmpty else { return }
+        keep(from: former, now: now)
+        keep(from: copy, now: now)
     }
 
     // MARK: tokens and hosts
@@ -215,7 +217,11 @@ extension CARecord {
         phase = .trusting
         tokens = []
         clients.removeAll { $0.pin.isEmpty }
-        if !request.hasNewKeys { keyRound += 1 }
+        if !request.hasNewKeys { beginKeyRound(now: request.now) }
+        authorities[1].keyRound = keyRound
+        // The administrator's folder from `martlet init` would keep its key through a renewal.
+        withdrawn += clients.filter { $0.name == Self.administrator }
+        clients.removeAll { $0.name == Self.administrator }
     }
 
     /// The clients that may still have only the old CA, and an unexpired certificate.
@@ -251,11 +257,16 @@ extension CARecord {
             let bug: CABug = phase == .trusting ? .trustNotAwaited : .switchNotAwaited
             if bug.isPlanted { return [] }
         #endif
-        let late = hosts.filter { phase == .trusting ? !$0.holds.contains(new) : $0.issuer != new }
+        let late =
+            phase == .trusting
+            ? hosts.filter { !$0.holds.contains(new) } : [nextToSwitch].compactMap { $0 }
         let names =
             late.map(\.name) + members.filter { name in !hosts.contains { $0.name == name } }
         return names.isEmpty ? hostsAwaitedForKeys : names
     }
+
+    /// The host whose turn it is to use a certificate of the new CA on its peer connections.
+    package var nextToSwitch: Host? { hosts.first { $0.issuer != authorities.last?.pin } }
 
     private mutating func advance(members: [String]) {
         guard awaited(members: members).isEmpty else { return }

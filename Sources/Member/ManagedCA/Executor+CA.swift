@@ -46,7 +46,7 @@ extension Executor {
                 try stored.checkHasNoUser(request.client.name, now: request.now)
             }
             try record.apply(request, members: staying)
-            userChanges = changesForPasswords(from: stored, to: record)
+            userChanges = request.action == .read ? [] : changesForPasswords(in: record)
             if request.action == .issue, !request.prefix.isEmpty {
                 userChanges += try changesForUser(request)
             }
@@ -154,16 +154,16 @@ extension Executor {
 
     // MARK: users
 
-    /// Voids the password in a folder whose key is refused from now on, since any other certificate could present it.
-    private func changesForPasswords(from old: CARecord, to new: CARecord) -> [AuthCommand] {
+    /// Voids the passwords in folders whose keys are refused, since any other certificate could present them.
+    private func changesForPasswords(in record: CARecord) -> [AuthCommand] {
         // The lock-out itself must succeed even where users cannot change.
-        guard old.withdrawn != new.withdrawn, !refusesWrites, !standby.rollback.isActive else {
-            return []
-        }
-        let before = Set(old.refusedKeys(hasUsers: true))
-        return new.withdrawn.filter {
-            $0.hasPassword && ($0.isLockedOut || $0.isSuperseded) && !before.contains($0.pin)
-                && auth.user($0.name.utf8Bytes) != nil
+        guard !refusesWrites, !standby.rollback.isActive else { return [] }
+        return record.withdrawn.filter { client in
+            guard client.isLockedOut || client.isSuperseded, !client.passwordDigest.isEmpty,
+                let hash = auth.user(client.name.utf8Bytes)?.hash
+            else { return false }
+            return JoinToken.digest(of: String(decoding: hash, as: UTF8.self))
+                == client.passwordDigest
         }.map { client in .changePassword(.with { $0.name = client.name }) }
     }
 

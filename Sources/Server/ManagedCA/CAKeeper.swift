@@ -34,7 +34,9 @@ final class CAKeeper: Sendable {
         /// In seconds since 1970.
         var nextRenewal = Int64.min
         var nextCheck = Tick(milliseconds: 0)
-        var lastRequest: (request: CARequest, time: Tick)?
+        /// The members to which this one has connected again during the last phase of a rotation.
+        var relinked: [UInt64] = []
+        var lastRequest: (request: CARequest, time: Tick, pause: UInt64)?
         var failure = ""
     }
 
@@ -47,6 +49,7 @@ final class CAKeeper: Sendable {
     private let records: ClusterRecords
     private let inbox: ReplicaInbox
     private let client: BootstrapClient
+    private weak let peers: PeerNetwork?
     private let metrics: CertificateMetrics
     let worker = Worker("certificates")
 
@@ -63,7 +66,7 @@ final class CAKeeper: Sendable {
     /// Nil unless the member manages a CA.
     init?(
         configuration: Configuration, records: ClusterRecords, inbox: ReplicaInbox,
-        client: BootstrapClient, metrics: CertificateMetrics, logger: Logger
+        client: BootstrapClient, peers: PeerNetwork, metrics: CertificateMetrics, logger: Logger
     ) {
         guard let folder = CAFolder(of: configuration) else { return nil }
         var quiet = client
@@ -74,6 +77,7 @@ final class CAKeeper: Sendable {
         self.records = records
         self.inbox = inbox
         self.client = quiet
+        self.peers = peers
         self.metrics = metrics
         self.logger = logger
         metrics.ca.withLock { $0 = .empty }
@@ -130,20 +134,13 @@ final class CAKeeper: Sendable {
             progress.failure.isEmpty && WallClock.secondsSince1970 >= progress.nextRenewal
         if hasChanged || isRenewalDue || now >= progress.nextCheck { updateFiles(&progress) }
         let record = view.withLock { $0.record }
-        let request = request(for: record, progress)
-        if var request, inbox.status.raft.leader != nil,
-            progress.lastRequest.map({
-                $0.request != request || now.since($0.time) >= Self.retryMilliseconds
-            })
-                ?? true
-        {
-            progress.lastRequest = (request, now)
-            request.now = WallClock.secondsSince1970
-            inbox.submit(.ca(request))
-        }
+        let request = replaceLinks(record, &progress) ? request(for: record, progress) : nil
+        if let request { submit(request, &progress) } else { progress.lastRequest = nil }
         let report = CAReport.with {
             $0.failure = progress.failure
             $0.managesKeys = true
+            $0.refusesKeys = !record.refusedKeys(hasUsers: progress.hasUsers).isEmpty
+            $0.isPrepared = record.isPreparedForRotation
             $0.generation = record.generation
             $0.phase = record.phase
             let names = progress.members.map(\.hostName)
@@ -158,6 +155,47 @@ final class CAKeeper: Sendable {
         let renewal = progress.failure.isEmpty ? progress.nextRenewal : .max
         let seconds = min(max(renewal, second + 1) - second, Self.pauseSecondsMax)
         return min(UInt64(seconds) * 1000, progress.nextCheck.since(MonotonicClock.now))
+    }
+
+    /// Replaces this member's peer connections before a rotation ends and closes those of the old CA.
+    ///
+    /// A follower takes a closed connection for its leader's failure, and two that do so together hold an election.
+    /// So the hosts take turns, and each replaces the connections to one peer at a time.
+    ///
+    /// - Returns: whether no connection is left to replace.
+    private func replaceLinks(_ record: CARecord, _ progress: inout Progress) -> Bool {
+        guard record.phase == .switching, progress.stored?.phase == .switching,
+            let (own, since) = progress.own, record.host(withKey: own.pin)?.issuer != own.issuer
+        else {
+            progress.relinked = []
+            return true
+        }
+        let now = MonotonicClock.now
+        guard now >= since, record.nextToSwitch?.has(key: own.pin) == true else { return false }
+        guard
+            let peer = progress.members.first(where: {
+                $0.name != configuration.name && !progress.relinked.contains($0.id)
+            })
+        else { return true }
+        peers?.replaceLinks(to: MemberID(peer.id))
+        progress.relinked.append(peer.id)
+        progress.own?.since = now.advanced(milliseconds: Self.pendingMilliseconds)
+        return false
+    }
+
+    /// Repeats a request ever less often, because a leader of an older release may ignore it for good.
+    private func submit(_ request: CARequest, _ progress: inout Progress) {
+        guard inbox.status.raft.leader != nil else { return }
+        let now = MonotonicClock.now
+        var pause = Self.retryMilliseconds
+        if let last = progress.lastRequest, last.request == request {
+            guard now.since(last.time) >= last.pause else { return }
+            pause = min(last.pause + last.pause / 2, Self.checkMilliseconds)
+        }
+        progress.lastRequest = (request, now, pause)
+        var request = request
+        request.now = WallClock.secondsSince1970
+        inbox.submit(.ca(request))
     }
 
     /// Reads the record and the members; returns whether they have changed.
@@ -205,20 +243,20 @@ final class CAKeeper: Sendable {
             stored.timeline != copy.timeline || stored.generation >= copy.generation
         else {
             var copy = copy
-            copy.keep(stored.withdrawn, now: now)
+            copy.keep(from: stored, now: now)
             return copy
         }
-        stored.keep(copy.withdrawn, now: now)
+        stored.keep(from: copy, now: now)
         return stored
     }
 
     /// Refuses the keys that are locked out, and ends the connections that a rotation has made void.
     private func enforce(_ record: CARecord, hasUsers: Bool) {
-        let policy = KeyPolicy(
+        var policy = KeyPolicy(
             authorities: record.authorities.flatMap { Certificate.all(pem: $0.pem) },
-            applications: record.clients.map(\.pin), refused: record.refusedKeys(hasUsers: hasUsers)
-        )
+            refused: record.refusedKeys(hasUsers: hasUsers))
         client.tls?.dialers?.enforce(policy)
+        for client in record.clients { policy.applications[client.name] = client.pin }
         for entry in metrics.clients.enforce(policy) {
             logger.info(
                 "closed the connections of a key that is no longer accepted",
@@ -281,7 +319,7 @@ final class CAKeeper: Sendable {
             }
         }
         var merged = stored
-        merged.keep(record.withdrawn, now: WallClock.secondsSince1970)
+        merged.keep(from: record, now: WallClock.secondsSince1970)
         guard stored.accepts(seed: record) || merged != stored else { return nil }
         return .with {
             $0.action = .seed

@@ -182,7 +182,7 @@ final class ServerNode {
     ) {
         caKeeper = CAKeeper(
             configuration: configuration, records: records, inbox: inbox, client: client,
-            metrics: metrics.certificates, logger: logger)
+            peers: peers, metrics: metrics.certificates, logger: logger)
         backups.ca = caKeeper
         configKeeper = ConfigKeeper(
             flags: configuration, directory: directory, backups: backups, ca: caKeeper,

@@ -6,6 +6,7 @@ internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Member
+internal import NIOCore
 internal import Raft
 internal import Transport
 
@@ -40,6 +41,18 @@ extension PeerNetwork {
             _ = link.log.send([(PeerFrame.echo.rawValue, link.forward.isSuspect ? [0] : [])])
             link.log.replaceIfIdle()
             link.forward.replaceIfIdle()
+        }
+    }
+
+    /// Connects again, with this member's present certificate; callable from any thread.
+    ///
+    /// The old connections close first, or an acknowledgement on them could overtake the last index in the new hello.
+    func replaceLinks(to member: MemberID) {
+        loop.execute { [self] in
+            for link in links where link.member == member {
+                link.log.connection?.close()
+                link.forward.connection?.close()
+            }
         }
     }
 }

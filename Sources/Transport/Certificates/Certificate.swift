@@ -16,6 +16,14 @@ package final class Certificate: Sendable {
         self.init(owning: handle)
     }
 
+    /// The trusted CA at the end of the remote side's chain.
+    convenience init?(anchorOf ssl: OpaquePointer) {
+        guard let last = CertificateStore.elements(of: SSL_get0_verified_chain(ssl)).last else {
+            return nil
+        }
+        self.init(retaining: last)
+    }
+
     deinit { X509_free(handle) }
 
     /// All certificates in a PEM file, at least one.

@@ -29,16 +29,6 @@ package final class JoinConnection {
         }
     }
 
-    /// Whether a member with the pinned CA accepts connections at the address.
-    package static func hasMember(host: String, port: Int, pin: String) -> Bool {
-        do throws(ClientError) {
-            _ = try JoinConnection(host: host, port: port, pin: pin)
-            return true
-        } catch {
-            return false
-        }
-    }
-
     /// The IP address from which this host reaches the member.
     package var localAddress: String? {
         var address = sockaddr_storage()

@@ -36,9 +36,6 @@ public struct PeerTLSConfiguration: Sendable {
     /// A dialer then does not check it against the peer's host name, and clients may present it on the peer port.
     public var isShared: Bool
     /// Whether a host without a certificate may connect to present a token.
-    ///
-    /// The source address of a dialer is then not checked. Every member has the key of such a cluster's CA, so a thief
-    /// of a member's key could sign a certificate for any address.
     package var acceptsJoins = false
     /// The IP address from which connections leave while this host has it; nil lets the system choose.
     package var sourceAddress: String?
@@ -178,8 +175,10 @@ public final class PeerTLS: Sendable {
         let handler = TLSHandler(
             role: role, buffers: TLSBuffers(), context: source.current(at: now), peer: address,
             timeoutNanoseconds: limits.handshakeNanoseconds, report: report,
-            inspect: { [configuration] ssl in
+            inspect: { [configuration, dialers] ssl in
                 guard case .accepting = role else { return TLSInspection() }
+                // Every member has the key of a managed CA, so a thief of a member's key could sign for any address.
+                let remoteIP = dialers?.isManaged(ssl) == true ? nil : remoteIP
                 return TLSInspection(
                     fault: Self.fault(of: ssl, remoteIP: remoteIP, configuration),
                     certificate: configuration.namesMembers ? PeerCertificate(of: ssl) : nil)
@@ -199,11 +198,12 @@ public final class PeerTLS: Sendable {
             hostnames: configuration.allowedHostnames)
         if let fault = rules.fault(of: ssl) { return fault }
         // The source address is checked only if that needs no DNS.
-        guard !configuration.skipClientSANVerification, !configuration.acceptsJoins, let remoteIP,
+        guard !configuration.skipClientSANVerification, let remoteIP,
             CertificateRules.names(GEN_DNS, in: certificate).isEmpty,
             !CertificateRules.names(GEN_IPADD, in: certificate).isEmpty,
             X509_check_ip_asc(certificate, remoteIP, 0) != 1
         else { return nil }
-        return "its certificate is not for \(remoteIP), where it connects from"
+        return
+            "its certificate is not for \(remoteIP), where it connects from; SetMemberLocalAddr may help"
     }
 }

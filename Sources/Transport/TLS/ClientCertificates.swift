@@ -11,14 +11,13 @@ import Synchronization
 package struct KeyPolicy: Equatable, Sendable {
     /// The `keyDigest` of each of its CAs. The connections of one that leaves this set are closed.
     let authorities: Set<String>
-    /// The pins of applications, whose open connections outlast their CA.
-    let applications: Set<String>
+    /// The pin of each application by its name; their open connections outlast their CA.
+    package var applications: [String: String] = [:]
     /// The pins that get no connection.
     let refused: Set<String>
 
-    package init(authorities: [Certificate], applications: [String], refused: [String]) {
+    package init(authorities: [Certificate], refused: [String]) {
         self.authorities = Set(authorities.map(\.keyDigest))
-        self.applications = Set(applications)
         self.refused = Set(refused)
     }
 }
@@ -52,6 +51,8 @@ package final class ClientCertificates: Sendable {
     private struct State {
         var open: [UInt64: Connection] = [:]
         var count: UInt64 = 0
+        /// How many of the open connections have each certificate.
+        var inUse: [Entry: Int] = [:]
         /// Those near their end whose connection has ended, unless their name and host have since used a later one.
         var recent: [Recent] = []
         var policy: KeyPolicy?
@@ -64,7 +65,7 @@ package final class ClientCertificates: Sendable {
             guard let policy else { return false }
             return policy.refused.contains(connection.pin)
                 || retired.contains(connection.entry.issuer)
-                    && !policy.applications.contains(connection.pin)
+                    && policy.applications[connection.entry.name] != connection.pin
         }
     }
 
@@ -92,6 +93,7 @@ package final class ClientCertificates: Sendable {
             state.trusted = trusted
             guard !state.refuses(connection) else { return nil }
             state.recent.removeAll { $0.entry.isReplaced(by: entry) }
+            state.inUse[entry, default: 0] += 1
             state.count += 1
             state.open[state.count] = connection
             return state.count
@@ -100,12 +102,13 @@ package final class ClientCertificates: Sendable {
 
     func closed(_ number: UInt64, at now: Int64 = Int64(time(nil))) {
         let entry: Entry? = state.withLock { state in
-            guard let connection = state.open.removeValue(forKey: number),
-                !state.refuses(connection), connection.entry.isDue(at: now)
-            else { return nil }
+            guard let connection = state.open.removeValue(forKey: number) else { return nil }
             let entry = connection.entry
-            let hasSuccessor = state.open.values.contains {
-                $0.entry.notAfter > entry.notAfter && entry.isReplaced(by: $0.entry)
+            let left = state.inUse[entry, default: 1] - 1
+            state.inUse[entry] = left > 0 ? left : nil
+            guard left == 0, !state.refuses(connection), entry.isDue(at: now) else { return nil }
+            let hasSuccessor = state.inUse.keys.contains {
+                $0.notAfter > entry.notAfter && entry.isReplaced(by: $0)
             }
             return hasSuccessor ? nil : entry
         }
@@ -132,6 +135,12 @@ package final class ClientCertificates: Sendable {
         return !refused.isEmpty && refused.contains(pin())
     }
 
+    /// Whether a managed CA has signed the certificate of this connection; true until the member has read its record.
+    func isManaged(_ ssl: OpaquePointer) -> Bool {
+        let issuer = Certificate(anchorOf: ssl)?.keyDigest ?? ""
+        return state.withLock { $0.policy?.authorities.contains(issuer) ?? true }
+    }
+
     /// Applies a policy to new and to open connections; the first one must be set before a port opens.
     ///
     /// - Returns: the certificates of the connections that it closes.
@@ -154,7 +163,7 @@ package final class ClientCertificates: Sendable {
     package func due(at now: Int64) -> [Entry] {
         let all = state.withLock { state in
             state.recent.filter { now - $0.lastSeen < Self.memorySeconds }.map(\.entry)
-                + Set(state.open.values.map(\.entry).filter { $0.isDue(at: now) })
+                + state.inUse.keys.filter { $0.isDue(at: now) }
         }
         var names = Set<String>()
         return all.sorted {

@@ -231,10 +231,9 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             return true
         }
         let certificate = Certificate(retaining: handle)
-        let issuer = CertificateStore.elements(of: SSL_get0_verified_chain(ssl)).last
         recorded = clientCertificates.opened(
             ClientCertificates.Entry(
-                certificate, issuer: issuer.map(Certificate.init(retaining:)), from: peer),
+                certificate, issuer: Certificate(anchorOf: ssl), from: peer),
             pin: { certificate.pin }, trusting: tlsContext.authorities,
             close: { channel.close(promise: nil) })
         return recorded != nil

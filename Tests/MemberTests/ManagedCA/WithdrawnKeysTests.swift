@@ -54,7 +54,7 @@ import Testing
         let copy = record
         try send(.issue, "later", key: "later", now: 100)
         try send(.withdraw, "later", now: 100)
-        record.keep(copy.withdrawn, now: 100)
+        record.keep(from: copy, now: 100)
         #expect(record.withdrawn.count == CARecord.withdrawnMax)
         #expect(record.withdrawn.last?.name == "later")
     }
