@@ -4,10 +4,12 @@ Belongs here: how hosts become members, and are refused. Never here: certificate
 systemd (Packaging/try-managed.sh).
 """
 
+import http.client
 import shutil
 import socket
 import ssl
 import subprocess
+from contextlib import closing
 
 import pytest
 
@@ -131,6 +133,21 @@ def test_mistakes_are_named_and_cost_no_use_of_the_token(managed):
     host.refused("cluster", "create", *host.own, saying="several addresses")
     assert member.document("token", "list")["tokens"][0]["uses_left"] == 1
     assert names(member) == ["n1"]
+
+
+def test_a_member_is_ready_only_once_its_client_port_is_open(managed):
+    [member] = managed.cluster(1)
+
+    def is_ready():
+        with closing(http.client.HTTPConnection(member.address, 2381, timeout=20)) as probe:
+            probe.request("GET", "/readyz")
+            return probe.getresponse().status == 200
+
+    for _ in range(4):
+        member.member.stop()
+        member.member.start()
+        wait_until(is_ready, "/readyz", interval=0.001, ignoring=(OSError,))
+        socket.create_connection((member.address, 2379), 20).close()
 
 
 def test_a_restore_voids_all_tokens(managed):

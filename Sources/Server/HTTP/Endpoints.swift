@@ -13,6 +13,7 @@ internal import Raft
 internal import Services
 internal import Settings
 internal import Storage
+internal import Synchronization
 internal import Transport
 
 /// The paths that a listener serves.
@@ -318,7 +319,11 @@ final class Endpoints: HTTPHandler {
                 isCorrupt
                     ? "alarm activated: CORRUPT"
                     : isDatabaseCorrupt ? "the database is corrupt: it is being repaired" : nil)
-        case "linearizable_read": router.probeRead(linearizable: true, report)
+        case "linearizable_read":
+            router.probeRead(linearizable: true) { [metrics] error in
+                let isClosed = metrics.awaitsClientPorts.load(ordering: .acquiring)
+                report(error ?? (isClosed ? "the client ports are not open yet" : nil))
+            }
         case "serializable_read":
             router.probeRead(linearizable: false, isLiveness: probe == .live, report)
         case "non_learner":

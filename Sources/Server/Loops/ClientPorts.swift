@@ -9,6 +9,7 @@ internal import Machine
 internal import Member
 internal import Settings
 internal import Storage
+internal import Synchronization
 internal import Transport
 
 final class ClientPorts {
@@ -56,11 +57,13 @@ final class ClientPorts {
                 logger.info("listening for client traffic", metadata: ["url": "\(url)"])
             }
         }
+        services.metrics.awaitsClientPorts.store(false, ordering: .releasing)
     }
 
     /// Serves metrics and probes before the client ports open, so that operators can see what a member waits for.
     func serveProbes() {
         guard !configuration.listenMetricsURLs.isEmpty else { return }
+        services.metrics.awaitsClientPorts.store(true, ordering: .releasing)
         loops.serveProbes(services: services)
     }
 

@@ -20,6 +20,8 @@ final class Metrics: Sendable {
     let certificates = CertificateMetrics()
     let quotas = QuotaMetrics()
     let restart = RestartMetrics()
+    /// True while the probe ports serve, but the client ports have yet to open.
+    let awaitsClientPorts = Atomic(false)
     let requests: RequestTimes
     /// Nil if no backups are scheduled, because an alert on backup age would then fire forever.
     let backup: BackupMetrics?
