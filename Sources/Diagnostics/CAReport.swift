@@ -19,6 +19,8 @@ package struct CAReport: FieldMessage {
     package var refusesKeys = false
     /// See `CARecord.isPreparedForRotation`.
     package var isPrepared = false
+    /// Chosen at random at each start, which tells a member from its clone.
+    package var instance: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -32,6 +34,7 @@ package struct CAReport: FieldMessage {
         try fields.field(6, &managesKeys)
         try fields.field(7, &refusesKeys)
         try fields.field(8, &isPrepared)
+        try fields.field(9, &instance)
     }
 }
 

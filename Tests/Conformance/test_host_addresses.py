@@ -6,7 +6,6 @@ Belongs here: second, floating and public addresses, and clones. Never here: tok
 import re
 import shutil
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -57,8 +56,6 @@ def test_a_running_clone_of_a_member_that_listens_on_all_addresses_does_not_join
     clone.settings.write_text(member.settings.read_text().replace(str(member.folder), str(clone.folder)))
     member.start()
     words = member.invite()
-    # The command tells the two processes apart by the second in which they started.
-    time.sleep(3)
     clone.member.start()
     wait_until(lambda: clone.member.says("ready to serve"), "the clone serves")
     clone.refused(*words, f"--dir={clone.folder}", saying="If it is a clone")

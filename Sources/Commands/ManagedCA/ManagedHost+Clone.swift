@@ -17,18 +17,16 @@ extension ManagedHost {
             let advertised = configuration.advertiseClientURLs.first, !listening.isLoopback
         else { return }
         let endpoints = EndpointFlags(local: member).acceptingAnyHost
-        func start(at url: EndpointURL) -> Int64? {
+        func instance(at url: EndpointURL) -> UInt64? {
             let deadline = MonotonicClock.nanoseconds + 3_000_000_000
-            let report = ClusterPoll(endpoints).run(only: [url], until: deadline).first?.reports
-                .first
-            return report.map { $0.time / 1000 - $0.uptimeSeconds }
+            let attempt = ClusterPoll(endpoints).run(only: [url], until: deadline).first
+            return attempt?.reports.first?.ca?.instance
         }
         if ["0.0.0.0", "::"].contains(listening.host) {
-            // A name or a NAT hides where the address leads, but two processes have not started in the same second.
-            guard let original = start(at: advertised) else { return }
-            let own = start(
-                at: EndpointURL(scheme: .https, host: "127.0.0.1", port: listening.port))
-            if let own, abs(own - original) <= 1 { return }
+            // A name or a NAT hides where the address leads, so the process that responds there has to tell.
+            guard let original = instance(at: advertised) else { return }
+            let own = EndpointURL(scheme: .https, host: "127.0.0.1", port: listening.port)
+            if instance(at: own) == original { return }
         } else if HostAddresses.isOwn(listening.host) {
             return
         }

@@ -56,17 +56,13 @@ enum RotateCommand {
             return nameOrphans(in: survey)
         }
         try checkUpgraded(client.survey())
-        if before.phase == .steady {
-            response = try follow(try client.call(.replaceKeys), by: client, until: deadline)
-            guard response.record.keyRound > before.keyRound else {
-                throw .refused(
-                    "the leader's release cannot replace the members' keys: upgrade all members")
-            }
-            try client.awaitConfirmation(
-                of: response, as: "the replacement of the members' keys", until: deadline)
-            // A recovery key from before the members had new keys may have been fetched with an old one.
-            let isPrepared = before.isPreparedForRotation && before.hostsWithOldKeys.isEmpty
-            if try !flags.boolean("key-rotated") || !isPrepared { try checkHasNoRecoveryKey(flags) }
+        // A recovery key from before the members had new keys may have been fetched with an old one.
+        let continues =
+            try flags.boolean("key-rotated") && before.isPreparedForRotation
+            && before.hostsWithOldKeys.isEmpty
+        if before.phase == .steady, !continues {
+            try replaceKeys(after: before, by: client, until: deadline)
+            try checkHasNoRecoveryKey(flags)
         }
         response = try client.call(
             isConfirmed && before.phase == .awaitingClients ? .confirmClients : .rotate
@@ -81,7 +77,7 @@ enum RotateCommand {
                 || record.authorities.first?.pin != before.authorities.first?.pin
         else {
             throw .refused(
-                "the rotation was canceled, because a host has left: run \"martlet ca rotate\" again"
+                "the rotation was canceled, because a host has left: run \"martlet ca rotate\" without flags"
             )
         }
         let survey = try client.awaitConfirmation(of: response, as: "this step", until: deadline)
@@ -97,6 +93,20 @@ enum RotateCommand {
             "The rotation is complete: the members have dropped the old CA, and applications do at their next renewal."
         )
         nameOrphans(in: survey)
+    }
+
+    private static func replaceKeys(
+        after before: CARecord, by client: CAClient, until deadline: UInt64
+    )
+        throws(CommandError)
+    {
+        let response = try follow(try client.call(.replaceKeys), by: client, until: deadline)
+        guard response.record.keyRound > before.keyRound else {
+            throw .refused(
+                "the leader's release cannot replace the members' keys: upgrade all members")
+        }
+        try client.awaitConfirmation(
+            of: response, as: "the replacement of the members' keys", until: deadline)
     }
 
     /// Waits until the record awaits no member.

@@ -108,9 +108,13 @@ extension CARecord {
         withdrawn.filter { $0.isLockedOut || hasUsers && $0.isSuperseded }.map(\.pin)
     }
 
-    /// Adds the withdrawals and names of another copy, which a restore or a leader of an older release has dropped.
+    /// Adds what another copy still has after a restore, or a leader of an older release, has dropped it.
     package mutating func keep(from copy: CARecord, now: Int64) {
         if sharedHosts.isEmpty { sharedHosts = copy.sharedHosts }
+        for client in copy.clients where !client.passwordDigest.isEmpty {
+            guard let index = clients.firstIndex(where: { $0.pin == client.pin }) else { continue }
+            clients[index].passwordDigest = client.passwordDigest
+        }
         let others = copy.withdrawn
         #if SIMULATION
             if CABug.lockOutForgotten.isPlanted { return }

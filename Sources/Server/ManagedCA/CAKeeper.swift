@@ -51,6 +51,7 @@ final class CAKeeper: Sendable {
     private let client: BootstrapClient
     private weak let peers: PeerNetwork?
     private let metrics: CertificateMetrics
+    private let instance = UInt64.random(in: 1 ... .max)
     let worker = Worker("certificates")
 
     /// The pause while the cluster has yet to learn something from this member.
@@ -80,7 +81,12 @@ final class CAKeeper: Sendable {
         self.peers = peers
         self.metrics = metrics
         self.logger = logger
-        metrics.ca.withLock { $0 = .empty }
+        metrics.ca.withLock { [instance] in
+            $0 = .with {
+                $0.managesKeys = true
+                $0.instance = instance
+            }
+        }
         // Hosts are checked against the copy until the thread has read the database.
         if case .success(let copy) = Result(catching: folder.record) {
             view.withLock { $0.record = copy }
@@ -134,11 +140,13 @@ final class CAKeeper: Sendable {
             progress.failure.isEmpty && WallClock.secondsSince1970 >= progress.nextRenewal
         if hasChanged || isRenewalDue || now >= progress.nextCheck { updateFiles(&progress) }
         let record = view.withLock { $0.record }
-        let request = replaceLinks(record, &progress) ? request(for: record, progress) : nil
+        let hasNewLinks = replaceLinks(record, &progress)
+        let request = request(for: record, progress, mayAcknowledge: hasNewLinks)
         if let request { submit(request, &progress) } else { progress.lastRequest = nil }
         let report = CAReport.with {
             $0.failure = progress.failure
             $0.managesKeys = true
+            $0.instance = instance
             $0.refusesKeys = !record.refusedKeys(hasUsers: progress.hasUsers).isEmpty
             $0.isPrepared = record.isPreparedForRotation
             $0.generation = record.generation
@@ -307,9 +315,11 @@ final class CAKeeper: Sendable {
     }
 
     /// What the cluster has to learn from this member; nil if nothing.
-    private func request(for record: CARecord, _ progress: Progress) -> CARequest? {
+    private func request(for record: CARecord, _ progress: Progress, mayAcknowledge: Bool)
+        -> CARequest?
+    {
         guard let stored = progress.stored else { return nil }
-        if let (host, since) = progress.own, MonotonicClock.now >= since,
+        if mayAcknowledge, let (host, since) = progress.own, MonotonicClock.now >= since,
             (stored.timeline, stored.generation) == (record.timeline, record.generation),
             stored.hosts(after: host) != stored.hosts
         {

@@ -49,8 +49,9 @@ package enum HostAddresses {
         lasting(for: source, among: assignments(withLoopback: false))
     }
 
-    /// A temporary address ends with a reboot, and a floating one usually has no subnet of its own. Both give way to
-    /// the address with which the host belongs to that subnet.
+    /// Replaces a temporary or floating address by the one with which the host belongs to that subnet.
+    ///
+    /// A temporary address ends with a reboot, and a floating one usually has no subnet of its own.
     static func lasting(for source: String, among all: [Assignment]) -> String {
         let wanted = bytes(of: source)
         guard let own = all.first(where: { $0.bytes == wanted }),

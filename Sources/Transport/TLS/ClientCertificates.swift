@@ -9,7 +9,7 @@ import Synchronization
 
 /// What a managed CA has decided about keys that a trusted CA has signed.
 package struct KeyPolicy: Equatable, Sendable {
-    /// The `keyDigest` of each of its CAs. The connections of one that leaves this set are closed.
+    /// The `keyDigest` of each of its CAs; the connections of one that leaves this set are closed.
     let authorities: Set<String>
     /// The pin of each application by its name; their open connections outlast their CA.
     package var applications: [String: String] = [:]
