@@ -305,10 +305,15 @@ def test_a_killed_restore_leaves_nothing_that_serves(snapshots: Path, tmp_path: 
     subprocess.run(command, check=True, capture_output=True)
     whole = time.monotonic() - began
     outcomes = set()
-    for _ in range(30):
+    for attempt in range(30):
         shutil.rmtree(server.data_dir)
         process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        time.sleep(dice.random() * whole * 1.2)
+        if attempt % 3:
+            time.sleep(dice.random() * whole * 1.2)
+        else:
+            # The load may have changed since `whole` was measured, so some kills aim at the unfinished store.
+            while process.poll() is None and not (server.data_dir / "member/martlet/UNFINISHED").exists():
+                pass
         process.send_signal(signal.SIGKILL)
         process.wait()
         if not server.data_dir.exists():
