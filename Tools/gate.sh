@@ -62,8 +62,10 @@ slow() {
   make --no-print-directory conformance-tools
   start_background when_idle
   stage conformance-timed || failed=1
-  finish_background || failed=1
+  # This waits for that build, which has usually ended by now.
+  make --no-print-directory testbed
   stage conformance-parallel || failed=1
+  finish_background || failed=1
 }
 
 swift package resolve
