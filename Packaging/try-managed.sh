@@ -56,6 +56,10 @@ documented() { # WORDS: the README's command that begins with them
   sed -En "s/^(\\$ )?($1[^#]*).*/\\2/p" "$README" | head -n 1 | grep . || fail "the README lacks: $1"
 }
 
+runbook() { # HEADING: the commands in that section of the manual
+  sed -n "/^## $1/,/^## /p" "$MANUAL" | sed -n '/^```/,/^```/{/^```/!p}'
+}
+
 invitation() { grep -o 'martlet join .*' <<<"$said"; }
 
 settles() { # NAME TEXT: waits until its status has the text
@@ -91,6 +95,10 @@ try_managed() {
   settles n5 '[ca-exposed]'
   passed 'replaced a host at a new address with 2 commands'
 
+  at n2 "$(documented 'martlet token create')"
+  at n5 "$(runbook 'Join again' | sed "s/^martlet join.*/$(invitation) --replace=n5/")"
+  passed 'joined a host again'
+
   at n5 "$(documented 'martlet ca issue')"
   at n5 "martlet ca rotate; martlet ca renew shop; martlet ca rotate --clients-updated"
   at n5 'systemctl restart martlet'
@@ -100,8 +108,7 @@ try_managed() {
 
   at n5 'martlet snapshot save snapshot.db; systemctl stop martlet
     rm -r /etc/martlet/martlet.env /var/lib/martlet/{pki,member}; systemctl start martlet'
-  at n5 "$(sed -n '/^systemctl stop martlet/,/^martlet cluster create/p' "$MANUAL" |
-    sed 's/FILE/snapshot.db/; s/^martlet cluster create/& --yes/')"
+  at n5 "$(runbook 'Backups and disasters' | sed 's/FILE/snapshot.db/; s/^martlet cluster create/& --yes/')"
   sees 'before cluster' bash -c "$variables; etcdctl get before"
   passed 'restored a snapshot under a new CA'
   halt_hosts
