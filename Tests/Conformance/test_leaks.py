@@ -179,6 +179,19 @@ def test_a_rotation_retires_a_copied_disk_and_names_the_clients_that_it_leaves_b
     third.start()
 
 
+def test_a_member_that_starts_as_it_takes_its_new_key_opens_its_ports(managed):
+    [member] = managed.cluster(1)
+    former = {name: (member.pki / name).read_bytes() for name in ("member.key", "member.pem")}
+    member.run("ca", "rotate")
+    successor = (member.pki / "member.key").read_bytes()
+    for _ in range(10):
+        member.member.kill()
+        for name, content in (former | {"next.key": b"1\n" + successor}).items():
+            (member.pki / name).write_bytes(content)
+        member.start()
+        wait_until(lambda: (member.pki / "member.key").read_bytes() == successor, "the new key")
+
+
 def test_the_daily_renewal_hides_no_client_that_has_not_reloaded(managed):
     [member] = managed.cluster(1)
     shop = issue(member, "shop", "shop")

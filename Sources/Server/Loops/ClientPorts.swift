@@ -48,6 +48,9 @@ final class ClientPorts {
         network.connectionsAccepted.bind { counters.counts.connectionsAccepted }
         network.connectionsRefused.bind { counters.counts.connectionsRefused }
         network.connectionErrors.bind { counters.counts.connectionErrors }
+        // A rotation replaces the key and then the certificate, and a listener must not load them in between.
+        services.signer?.folderLock.lock()
+        defer { services.signer?.folderLock.unlock() }
         for endpoint in configuration.clientListeners {
             let listener = try configuration.listener(
                 at: endpoint, registry: client, allowance: allowance,
