@@ -57,7 +57,7 @@ extension Survey {
                 "Once every application has renewed its files and loaded them, run \"martlet ca rotate "
                     + "--clients-updated\" on a member."
             } else if ca.phase == .switching {
-                "Start, repair or remove any of those members that is down. The rotation then finishes by itself; "
+                "Start, repair or remove those members if they are down. The rotation then finishes automatically; "
                     + "only if this finding stays, run \"martlet ca rotate\" on a member."
             } else if ca.awaited.isEmpty {
                 "Run \"martlet ca rotate\" on a member."

@@ -191,7 +191,7 @@ final class CAKeeper: Sendable {
         return false
     }
 
-    /// Repeats a request ever less often, because a leader of an older release may ignore it for good.
+    /// Retries a request with backoff, because a leader of an older release may ignore it permanently.
     private func submit(_ request: CARequest, _ progress: inout Progress) {
         guard inbox.status.raft.leader != nil else { return }
         let now = MonotonicClock.now
