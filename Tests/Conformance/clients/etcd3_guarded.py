@@ -94,8 +94,9 @@ def check_denied():
 def check_fail_over():
     """One endpoint a client: the one of the dead member fails, the others go on."""
     first, second = connect(0), connect(1)
-    first.put("app/3f", "before")
-    events, cancel = second.watch("app/3f")
+    before = first.put("app/3f", "before").header.revision
+    # Without a revision, the watch would report that put if the follower had not applied it yet.
+    events, cancel = second.watch("app/3f", start_revision=before + 1)
     leader_is_killed()
     try:
         first.put("app/3f", "lost")
