@@ -81,6 +81,8 @@ def test_a_swap_falls_due_between_two_releases_and_all_members_are_downgraded_af
         cluster.client(0).put(b"/k", b"before")
         town.members[2].kill()
         town.wait_roles(**voters(0, 1, 3), n2="learner")
+        # The log is written in the background, so it can be behind the member list.
+        wait_until(lambda: "demoted n2 to learner" in town.members[0].log(), "the leader logs the demotion")
         # A joint change takes one decision, and a promotion with a demotion two.
         assert town.members[0].log().count("changing a member's vote") == (2 if older else 1)
         town.start(2)
