@@ -179,6 +179,17 @@ def test_a_rotation_retires_a_copied_disk_and_names_the_clients_that_it_leaves_b
     third.start()
 
 
+def test_a_rotation_does_not_wait_for_a_host_that_a_recovery_has_dropped(managed):
+    lost, survivor = managed.cluster(2)
+    survivor.run("ca", "rotate")
+    lost.member.kill()
+    survivor.member.stop()
+    survivor.run("recover", f"--data-dir={survivor.folder / 'member'}", "--yes")
+    survivor.start()
+    survivor.refused("ca", "rotate", "--clients-updated", "--wait=20s", saying="n1 had the present CA's key and left")
+    assert survivor.document("ca", "status")["rotation"] == "none"
+
+
 def test_a_member_that_starts_as_it_takes_its_new_key_opens_its_ports(managed):
     [member] = managed.cluster(1)
     former = {name: (member.pki / name).read_bytes() for name in ("member.key", "member.pem")}

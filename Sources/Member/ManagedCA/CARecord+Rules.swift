@@ -46,7 +46,7 @@ extension CARecord {
             forget { !members.contains($0.name) }
             beginKeyRound(now: request.now)
         case .rotate: try rotate(request, members: members)
-        case .confirmClients: try confirmClients(now: request.now)
+        case .confirmClients: try confirmClients(now: request.now, members: members)
         case .acknowledge: hosts = hosts(after: request.host)
         default: return
         }
@@ -229,7 +229,7 @@ extension CARecord {
         clients.filter { $0.stored != authorities.last?.pin && $0.expires > now }.map(\.name)
     }
 
-    private mutating func confirmClients(now: Int64) throws(CARefusal) {
+    private mutating func confirmClients(now: Int64, members: [String]) throws(CARefusal) {
         guard phase != .trusting else {
             throw CARefusal("not all members trust the new CA yet: run \"martlet ca rotate\"")
         }
@@ -243,6 +243,8 @@ extension CARecord {
                 "these clients would be locked out: \(late.joined(separator: ", ")). Run \"martlet ca renew\" "
                     + "with the folder of each, or withdraw it")
         }
+        // A recovery may have dropped hosts since the first step, and they would never switch.
+        forget { !members.contains($0.name) }
         // The tokens pin the old CA.
         phase = .switching
         tokens = []
