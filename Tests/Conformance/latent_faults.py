@@ -15,8 +15,8 @@ from pathlib import Path
 
 from hosts import Host
 from launch.certs import Authority
-from launch.processes import wait_until
 from migration import martlet
+from resource_limits import fill
 
 Fault = Callable[[Host, Host], object]
 
@@ -56,13 +56,9 @@ def edit_names(host: Host, old: str, new: str) -> None:
 
 
 def fill_disk(host: Host, leaving: int) -> None:
-    def fill() -> bool:
-        if (size := shutil.disk_usage(host.disk).free - leaving) > 0:
-            os.posix_fallocate(file.fileno(), 0, size)
-        return True
-    with tempfile.NamedTemporaryFile(dir=host.disk, delete=False) as file:
-        # The running member may take some of the space between the measurement and the allocation.
-        wait_until(fill, "the disk is filled", ignoring=(OSError,))
+    # `fill` would give space back on a disk that is fuller already.
+    if shutil.disk_usage(host.disk).free > leaving:
+        fill(host.disk, leaving)
 
 
 def delete_wal(host: Host, _: Host) -> None:
