@@ -389,10 +389,12 @@ def test_K10_a_wiped_founder_takes_no_part_while_the_others_are_away(three):
 
 def test_K10_members_that_began_anew_do_not_undo_the_data_of_the_third(three):
     *lost, last = three.members
+    # Every write then needs the disk of the last member, which could otherwise lag behind the other two.
+    three.members[three.follower()].kill()
     with Client(last.endpoint) as client:
         for number in range(50):
             client.put(b"old", b"%d" % number)
-    for member in three.members:
+    for member in three.running:
         member.kill()
     # Given two whose disks were lost, started by their old command while the third is down
     for member in lost:
