@@ -150,11 +150,12 @@ package final class InputFile: BoltSource {
         return UnsafeRawBufferPointer(chunk)
     }
 
+    package static let ageArmor = Array("-----BEGIN AGE ENCRYPTED FILE-----".utf8)
+
     /// Whether the file begins like one in the age format.
     package func isEncrypted() throws(CommandError) -> Bool {
-        let magic = Array("age-encryption.org/".utf8)
-        guard byteCount >= magic.count else { return false }
-        return try bytes(at: 0, magic.count) == magic
+        let start = try bytes(at: 0, Int(min(byteCount, UInt64(Self.ageArmor.count))))
+        return start.starts(with: "age-encryption.org/".utf8) || start == Self.ageArmor
     }
 
     package func bytes(at offset: UInt64, _ count: Int) throws(CommandError) -> [UInt8] {

@@ -87,6 +87,22 @@ def test_a_file_from_age_or_a_plain_one_needs_the_flag(tmp_path):
         martlet(*words, "--allow-plain")
 
 
+def test_keys_and_files_of_other_kinds_of_age_are_named(tmp_path, key):
+    def encrypted(name, *flags):
+        subprocess.run(["age", *flags, "-o", tmp_path / name, key], check=True)
+        return tmp_path / name
+
+    subprocess.run(["openssl", "genrsa", "-traditional", "-out", tmp_path / "rsa", "2048"], check=True)
+    armored, for_ssh = encrypted("armored", "-a", "-r", recipient(key)), encrypted("ssh", "-e", "-i", tmp_path / "rsa")
+    words = ["snapshot", "restore", "--allow-plain", f"--data-dir={tmp_path}/data"]
+    for file, cause in (armored, "the ASCII armor"), (for_ssh, "the recipient type ssh-rsa"):
+        refused(*words, file, f"--recovery-key-file={key}", saying=f"{cause} of age, which Martlet does not support")
+    for file, cause in (armored, "encrypted itself"), (for_ssh, "encrypted itself"), (tmp_path / "rsa", "an SSH"):
+        refused(*words, for_ssh, f"--recovery-key-file={file}", saying=cause)
+    for text, cause in ("AGE-SECRET-KEY-PQ-1XX76", "post-quantum"), ("AGE-PLUGIN-YUBIKEY-1QQ", "plugin"):
+        assert cause in martlet(*words, for_ssh, "--recovery-key-file=-", stdin=text, status=1).stderr
+
+
 def test_a_backup_keeps_the_keys_of_api_v2(place, key):
     with scheduling(place, key, "--enable-v2") as server, Client(server.endpoint) as client:
         requests.put(f"{server.url}/v2/keys/old", data={"value": "kept"}, timeout=30).raise_for_status()

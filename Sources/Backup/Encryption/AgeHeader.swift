@@ -5,6 +5,7 @@
 // of the file's name, which contains its timeline. The payload is authenticated with that file key, and so by the HMAC.
 
 internal import Etcd
+internal import Offline
 
 /// Why a file cannot be decrypted; the description follows the file's name.
 package enum AgeError: Error, Equatable, CustomStringConvertible {
@@ -14,6 +15,8 @@ package enum AgeError: Error, Equatable, CustomStringConvertible {
     case unknownKey(recipient: String)
     case misnamed(writtenAs: String)
     case unauthenticated
+    /// The file has only a kind of recipient, or an encoding, that Martlet lacks.
+    case unsupported(String)
 
     package var description: String {
         switch self {
@@ -25,6 +28,8 @@ package enum AgeError: Error, Equatable, CustomStringConvertible {
         case .misnamed(let name): "it was written as \(name), so it was renamed or exchanged"
         case .unauthenticated:
             "Martlet has not encrypted it, so anybody who knows the public key may have written it"
+        case .unsupported(let kind):
+            "it uses \(kind) of age, which Martlet does not support: decrypt it with age first"
         }
     }
 }
@@ -69,6 +74,7 @@ struct AgeHeader {
     ///
     /// - Parameter name: nil accepts any name, and a file that another program has encrypted.
     init(reading file: [UInt8], keys: [RecoveryKey], name: String?) throws(AgeError) {
+        if file.starts(with: InputFile.ageArmor) { throw .unsupported("the ASCII armor") }
         guard file.starts(with: Self.magic) else { throw .notEncrypted }
         var rest = file.prefix(Self.bytesMax).dropFirst(Self.magic.count)
         func line() throws(AgeError) -> String {
@@ -126,6 +132,11 @@ struct AgeHeader {
             guard let fileKey = own.fileKey(under: wrappingKey) else { throw .altered }
             guard words[3] == name ?? words[3] else { throw .misnamed(writtenAs: words[3]) }
             return fileKey
+        }
+        let types = stanzas.compactMap(\.words.first)
+        if let type = types.first, !types.contains("X25519") {
+            throw .unsupported(
+                type == "scrypt" ? "a passphrase" : "the recipient type \(type.prefix(40))")
         }
         guard name == nil else { throw .unauthenticated }
         for stanza in stanzas where stanza.words.first == "X25519" {

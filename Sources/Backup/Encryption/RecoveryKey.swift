@@ -15,6 +15,18 @@ package struct RecoveryKey: Equatable, Sendable, CustomStringConvertible {
     private static let prefix = "age-secret-key-"
     private static let fileBytesMax = 1 << 16
 
+    /// What a line that is no recovery key is instead, by its beginning in lowercase and without spaces.
+    private static let beginnings = [
+        ("age1", "a public key"),
+        ("age-secret-key-pq-", "a post-quantum key of age, which Martlet does not support"),
+        ("age-plugin-", "a key for a plugin of age, which Martlet does not support"),
+        (prefix, "mistyped or incomplete"),
+        ("age-encryption.org/", "encrypted itself, so decrypt the file with age first"),
+        ("-----beginageencryptedfile", "encrypted itself, so decrypt the file with age first"),
+        ("-----begin", "an SSH or PEM key, which Martlet does not support"),
+        ("ssh-", "a public SSH key"),
+    ]
+
     package init() throws(CommandError) {
         guard let key = Self(secret: Primitives.random(32)) else {
             throw .refused("OpenSSL offers no X25519 on this host, so it cannot encrypt backups")
@@ -47,10 +59,7 @@ package struct RecoveryKey: Equatable, Sendable, CustomStringConvertible {
             let word = line.filter { !$0.isWhitespace && !"\u{feff}\"'".contains($0) }.lowercased()
             guard !word.isEmpty, !word.hasPrefix("#") else { continue }
             guard let key = Bech32.bytes(word, prefix: prefix).flatMap(Self.init(secret:)) else {
-                let cause =
-                    word.hasPrefix("age1")
-                    ? "a public key"
-                    : word.hasPrefix(prefix) ? "mistyped or incomplete" : "no recovery key"
+                let cause = beginnings.first { word.hasPrefix($0.0) }?.1 ?? "no recovery key"
                 throw .refused(
                     "line \(index + 1) of \(source) is \(cause): expected AGE-SECRET-KEY-1 and 58 more characters"
                 )
