@@ -51,7 +51,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="MartletBackupTooOld", job="old"}', value: 1}
           - {labels: '{alertname="MartletBackupNotCopied", job="old"}', value: 1}
-  - name: two archives lag, one had a gap, one has a second writer, and two meet their objectives
+  - name: two archives lag, one had a gap, one has a second writer, one is paused, and two meet their objectives
     interval: 1m
     input_series:
       - {series: 'martlet_archive_lag_seconds{job="late", instance="n1"}', values: 0+60x10}
@@ -64,6 +64,8 @@ tests:
       - {series: 'martlet_archive_gaps_total{job="etcd", instance="n1"}', values: 0x10}
       - {series: 'martlet_archive_conflict{job="copied", instance="n1"}', values: 0x4 1x6}
       - {series: 'martlet_archive_conflict{job="etcd", instance="n1"}', values: 0x10}
+      - {series: 'martlet_backup_inactive{job="paused", instance="n1"}', values: 0 1x9}
+      - {series: 'martlet_backup_inactive{job="etcd", instance="n1"}', values: 0x8 1x2}
     promql_expr_test:
       - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
         eval_time: 10m
@@ -72,6 +74,7 @@ tests:
           - {labels: '{alertname="MartletArchiveLagging", job="strict"}', value: 1}
           - {labels: '{alertname="MartletArchiveGap", job="gap"}', value: 1}
           - {labels: '{alertname="MartletArchiveConflict", job="copied"}', value: 1}
+          - {labels: '{alertname="MartletBackupInactive", job="paused"}', value: 1}
   - name: one standby follows, one lags, one has stopped, and one has a source that is still written
     interval: 1m
     input_series:

@@ -187,6 +187,13 @@ groups:
           summary: "{{ $labels.job }}: a client has written to the former source after the promotion"
           advice: Move the remaining clients, and stop the former source.
       # 10 s leave time for a leader change. The first build of 0.9.1 does not export its objective.
+      - alert: MartletBackupInactive
+        expr: martlet_backup_inactive > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.instance }} does not write the backups that were configured"
+          advice: Run "martlet status", which says why. A restored cluster needs "martlet backup resume".
       - alert: MartletArchiveLagging
         expr: >-
           martlet_archive_lag_seconds > martlet_archive_rpo_seconds + 10
@@ -199,7 +206,7 @@ groups:
         expr: martlet_archive_conflict > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }}: another cluster or a copy has written to the archive, so a restore refuses"
+          summary: "{{ $labels.job }}: another cluster or a copy has written to the archive, so a restore may refuse"
           advice: Run "martlet status". See Backup.md, "Timelines and copies".
       - alert: MartletArchiveGap
         expr: increase(martlet_archive_gaps_total[1h]) > 0

@@ -284,6 +284,6 @@ extension ArchiveCatalog {
     static let timelineFlag = CommandFlag(
         "timeline", default: "",
         help:
-            "Timeline or chain of the archive to use, as \"martlet backup list\" shows it. Defaults to the newest."
+            "Timeline or chain of the backups to use, as \"martlet backup list\" shows it. Defaults to the newest."
     )
 }

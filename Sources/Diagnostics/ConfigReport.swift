@@ -45,6 +45,8 @@ package struct ConfigReport: FieldMessage {
     package var isRecordPending = false
     /// The `CARecord.generation` in the recovery record that the member has written; 0 if it has written none.
     package var recordedCAGeneration: UInt64 = 0
+    /// Whether the cluster is a rehearsal, and the member's flags name a place of the original.
+    package var ignoresBackupFlags = false
 
     package static var empty: Self { Self() }
 
@@ -64,5 +66,6 @@ package struct ConfigReport: FieldMessage {
         try fields.field(8, &successor)
         try fields.field(9, &isRecordPending)
         try fields.field(10, &recordedCAGeneration)
+        try fields.field(11, &ignoresBackupFlags)
     }
 }

@@ -77,6 +77,8 @@ package struct MemberReport: FieldMessage {
     ///
     /// With an archive but no scheduled backups, it is the time at which the archive last had all changes.
     package var lastBackup: Int64 = 0
+    /// Without an archive, the value of `ArchiveRecord.baseRequests` that a stored scheduled backup satisfies.
+    package var backupRequests: UInt64 = 0
     package var desiredSize: Int64 = 0
     package var heartbeatMilliseconds: Int64 = 0
     package var electionMilliseconds: Int64 = 0
@@ -226,6 +228,7 @@ package struct MemberReport: FieldMessage {
         try fields.field(58, &voters)
         try fields.field(59, &outgoingVoters)
         try fields.field(60, &orphanedClients)
+        try fields.field(61, &backupRequests)
     }
 }
 

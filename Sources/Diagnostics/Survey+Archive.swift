@@ -12,7 +12,7 @@ extension Survey {
     private var archiveLag: Finding? {
         let lagging = reporting.filter { $0.report.has(.archiveLags) }
         // Trust only a member that follows the leader or knows the writer; others cannot tell what is archived.
-        guard
+        guard successor == nil,
             let report =
                 (lagging.first {
                     $0.report.leader == leader?.row.id || $0.report.archive?.writer != 0
@@ -48,7 +48,7 @@ extension Survey {
             .archive, impact: .risk,
             summary: "Another cluster, or a copy of this one, has written to the archive.",
             evidence: [
-                "This cluster writes the chain \(progress.chain). A restore refuses without --timeline."
+                "This cluster writes the chain \(progress.chain). A restore may refuse without --timeline."
             ],
             fix:
                 "If this cluster has lost its data, restore it: \"martlet backup list\" shows the timelines. If it has "

@@ -5,7 +5,8 @@ internal import Etcd
 
 extension Survey {
     var configFindings: [Finding] {
-        [replaced, blockedBackups, inheritedBackups, ignoredSettings].compactMap { $0 }
+        [replaced, blockedBackups, inheritedBackups, ignoredBackupFlags, ignoredSettings].compactMap
+        { $0 }
     }
 
     /// The reports of the members that follow the newest record; the others are about to.
@@ -26,14 +27,17 @@ extension Survey {
         }
     }
 
+    /// The timeline of a cluster that has replaced this one, which then makes no backups.
+    var successor: UInt64? { reporting.compactMap(\.report.config?.successor).first { $0 != 0 } }
+
     private var replaced: Finding? {
-        guard let successor = reporting.compactMap(\.report.config?.successor).max(), successor != 0
-        else { return nil }
+        guard let successor else { return nil }
         return Finding(
             .replaced, impact: .critical,
             summary: "This cluster was declared lost, and a restored one has replaced it.",
             evidence: [
-                "Its backups have the successor's timeline \(successor.idText). Writes to this cluster do not reach it."
+                "Its backups have the successor's timeline \(successor.idText). Writes here do not reach it.",
+                "This cluster has stopped its automatic backups.",
             ],
             fix:
                 "Stop one of the two clusters: see \"The lost cluster has come back\" in Troubleshooting.md."
@@ -66,6 +70,17 @@ extension Survey {
             fix: config.hasInheritedSettings
                 ? "If it replaces the original, run \"martlet backup resume\". \(off)"
                 : "Set the continuous backup up again: see Backup.md. \(off)")
+    }
+
+    private var ignoredBackupFlags: Finding? {
+        let names = configs.filter(\.config.ignoresBackupFlags).map(\.name)
+        guard !names.isEmpty else { return nil }
+        return Finding(
+            .archive, impact: .risk,
+            summary:
+                "This cluster is a copy, and writes nothing to the place of the original's backups.",
+            evidence: names.map { "The backup flags of \($0) name that place." },
+            fix: "Remove those flags, or name another bucket or directory in them.")
     }
 
     /// A member with the flags is about to register its archive; if it cannot, the lag is reported.

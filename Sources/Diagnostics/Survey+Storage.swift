@@ -207,7 +207,7 @@ extension Survey {
                     "Set --martlet-backup-dir on all members (see Backup.md), or run \"martlet snapshot save FILE\" "
                     + "daily.")
         }
-        guard age > 2 * Double(interval) + 60 else { return nil }
+        guard age > 2 * Double(interval) + 60, successor == nil else { return nil }
         return Finding(
             .noBackups, impact: .risk, summary: "Backups are overdue.",
             evidence: failures + [

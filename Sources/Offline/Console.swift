@@ -36,6 +36,16 @@ package enum Console {
         return false
     }
 
+    /// Syncs standard output if it is a file; returns false if that fails, or if the output goes to /dev/null.
+    package static func persistOutput() -> Bool {
+        var output = stat()
+        var null = stat()
+        guard fstat(STDOUT_FILENO, &output) == 0 else { return false }
+        guard output.st_mode & S_IFMT != S_IFREG else { return fsync(STDOUT_FILENO) == 0 }
+        return output.st_mode & S_IFMT != S_IFCHR || stat("/dev/null", &null) != 0
+            || output.st_rdev != null.st_rdev
+    }
+
     /// Writes all bytes, retrying short writes; returns the count written, which is less after an error (see errno).
     package static func writeAll(_ bytes: [UInt8], to descriptor: Int32) -> Int {
         var done = 0

@@ -20,6 +20,8 @@ struct GivenSettings {
     /// Whether the settings came from a configuration file, in which case flags and variables are ignored.
     var isFromFile = false
 
+    var names: [String] { byName.keys.sorted() }
+
     /// The given setting for a flag's current name; nil if it was not given.
     func setting(_ name: String) -> Setting? { byName[name] }
 

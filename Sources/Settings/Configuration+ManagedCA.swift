@@ -35,6 +35,7 @@ extension Configuration {
                     that turns off the check of a peer's host
                     """)
         }
+        givenFlags = given.names
         inheritedSettings = Self.inheritedFlags.compactMap { name in
             given.setting(name).map { "\(name)=\($0.text)" }
         }

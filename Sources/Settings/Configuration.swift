@@ -106,6 +106,8 @@ package struct Configuration: Sendable, Equatable {
     package var caDirectory = ""
     /// The given values of `Configuration.inheritedFlags`, each as FLAG=VALUE.
     package var inheritedSettings: [String] = []
+    /// With a managed CA, the names of all flags that were given.
+    package var givenFlags: [String] = []
 
     // Limits.
     package var maxRequestBytes = 0

@@ -89,17 +89,24 @@ import Testing
     func successor() throws {
         let volume = ModelPlace.Volume(ModelTime())
         let old = EncryptedArchive(volume, keys: [try RecoveryKey()])
-        try old.write(.with { $0.timeline = 1 }, unlessAmong: [])
+        func successors(of timeline: UInt64, for reader: EncryptedArchive) throws -> [UInt64] {
+            try Ancestry([], try RecoveryFolder(reader)).successors(of: timeline)
+        }
+        try RecoveryFolder(old).write(.with { $0.timeline = 1 })
         let new = EncryptedArchive(volume, keys: [try RecoveryKey()] + old.keys)
         var record = RecoveryRecord.with { $0.timeline = 2 }
-        try new.announce(record, among: try new.recoveryRecords())
-        #expect(try old.successor(of: 1) == nil)
+        try RecoveryFolder(new).write(record)
+        #expect(try successors(of: 1, for: old).isEmpty)
         record.config.replaces = [UInt64(1).idText]
-        try new.announce(record, among: try new.recoveryRecords())
-        #expect(try old.successor(of: 1) == 2 && new.successor(of: 2) == nil)
+        try RecoveryFolder(new).write(record)
+        #expect(try successors(of: 1, for: old) == [2])
         // Without the key, nobody can forge a notice.
-        try EncryptedArchive(volume, keys: [try RecoveryKey()]).write("recovery/3.replaces.2", [])
-        #expect(try new.successor(of: 2) == nil)
+        let forged = Replacement(successor: 3, replaced: 2).noticeName
+        try EncryptedArchive(volume, keys: [try RecoveryKey()]).write("recovery/\(forged)", [])
+        #expect(try successors(of: 2, for: new).isEmpty)
+        // The newest key alone opens both records, although the older one's name comes first.
+        #expect(
+            try RecoveryFolder(EncryptedArchive(volume, keys: [new.keys[0]])).records.count == 2)
     }
 
     @Test("archive: the newest key finds the former ones, and a former key opens nothing new")
@@ -111,10 +118,10 @@ import Testing
         volume.createFolder("chain/")
         let before = EncryptedArchive(volume, keys: [old])
         try before.write("chain/old", [1])
-        try before.write(record, unlessAmong: [])
+        try RecoveryFolder(before).write(record)
         let after = EncryptedArchive(volume, keys: [new, old])
         try after.write("chain/new", [2])
-        try after.write(record, unlessAmong: try after.recoveryRecords())
+        try RecoveryFolder(after).write(record)
         #expect(try EncryptedArchive(volume, keys: [new]).read("chain/old") == [1])
         #expect(throws: ArchiveError.self) {
             try EncryptedArchive(volume, keys: [old]).read("chain/new")

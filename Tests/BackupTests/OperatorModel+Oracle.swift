@@ -17,7 +17,9 @@ extension OperatorModel {
     )? {
         let target: ArchiveTarget
         do throws(CommandError) {
-            target = try ArchiveCatalog(place.opened(place.volume)).resolve(point, on: timeline)
+            let state = try ArchiveCatalog(place.opened(place.volume)).choose(point, on: timeline)
+            guard case .archive(let chosen) = state.source else { return nil }
+            target = chosen
         } catch .refused {
             return nil
         }

@@ -15,6 +15,7 @@ import time
 import urllib.request
 from contextlib import ExitStack
 
+import grpc
 import pytest
 
 from archives import contents, restored, wait_archived
@@ -23,7 +24,7 @@ from client import Client, op_put, prefix_end
 from cluster import Cluster, wait_until
 from in_place import cluster_of_etcd
 from migration import etcdctl, etcdutl, events, everything, martlet, refused, restore_flags, serving, tool
-from server import free_port
+from server import Server, free_port
 from standbys import FAST, archiving, at, local, reach, repeating, restart, state, wait_following
 from status import finding, status
 
@@ -166,6 +167,38 @@ def test_discovered_members_replace_the_configured_one_also_after_a_restart(stac
     martlet("promote", "--quiet-period=100ms", at(standby))
     source.client(1).put(b"/late")
     finding("former-source-written", at(standby))
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
+def test_a_standby_keeps_its_backup_settings_through_a_copy_and_a_forced_promotion(stack, managed):
+    host = managed.host()
+    url = f"http://198.18.{managed.network.number}.254:{free_port()}"
+    source = stack.enter_context(Server([f"--listen-client-urls={url}", f"--advertise-client-urls={url}"], start=False))
+    source.start(wait=False)
+    theirs = stack.enter_context(Client(url.removeprefix("http://"))).wait_ready()
+    host.run("cluster", "create", *host.own)
+    host.settings.write_text(host.settings.read_text() + f"ETCD_MARTLET_STANDBY_OF={url}\n")
+
+    def follows(value):
+        host.member.start()
+        revision = theirs.put(b"/a", value).header.revision
+        with host.client(seconds=2) as ours:
+            wait_until(lambda: ours.revision() >= revision, "it follows", 60, ignoring=(grpc.RpcError,))
+
+    follows(b"first")
+    host.run("config", "set", "backup-continuous=true", "backup-rpo=1s")
+    timelines = [host.document("backup", "check")["timeline"]]
+    host.member.stop()
+    theirs.put(b"/b")
+    theirs.put(b"/c")
+    theirs.compact(theirs.put(b"/d").header.revision)
+    follows(b"second")
+    timelines.append(host.document("backup", "check")["timeline"])
+    source.kill()
+    host.run("promote", "--force", "--yes")
+    timelines.append(host.document("backup", "check")["timeline"])
+    assert len(set(timelines)) == 3
 
 
 @pytest.mark.parametrize("place", ["archive", "scheduled"])

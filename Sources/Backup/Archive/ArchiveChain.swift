@@ -122,12 +122,7 @@ package struct ArchiveChain {
     package func intactManifest(
         of base: BaseName, in store: any ArchiveStore
     ) throws(ArchiveError) -> BaseManifest? {
-        do throws(ArchiveError) {
-            return try manifest(of: base, in: store)
-        } catch {
-            guard error.isFileError else { throw error }
-            return nil
-        }
+        try ifIntact { () throws(ArchiveError) in try manifest(of: base, in: store) }
     }
 
     func contents(

@@ -79,6 +79,16 @@ package enum ArchiveError: Error, Equatable, CustomStringConvertible {
     }
 }
 
+/// The result of reading a file; nil if it is missing, corrupt, or encrypted with an unknown key.
+func ifIntact<Value>(_ read: () throws(ArchiveError) -> Value) throws(ArchiveError) -> Value? {
+    do throws(ArchiveError) {
+        return try read()
+    } catch {
+        guard error.isFileError else { throw error }
+        return nil
+    }
+}
+
 package func archiving<Result>(
     _ body: () throws(StorageError) -> Result
 ) throws(ArchiveError) -> Result {

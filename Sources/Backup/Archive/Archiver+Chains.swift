@@ -230,9 +230,11 @@ extension Archiver {
         guard let own = chains.first(where: { $0.name == chain?.name }), !own.bases.isEmpty else {
             return true
         }
-        let conflicts =
-            (chains.conflictingChains(of: own) + chains.unrelatedChains(to: own.name.timeline)).map(
-                \.name)
+        // The manifests may not connect this cluster to one that it has replaced, but its recovery record does.
+        let replaced = try reading(ConfigRecord.init(storedOn:)).replaces
+        let unrelated = chains.unrelatedChains(to: own.name.timeline, by: Ancestry(chains))
+            .filter { !replaced.contains($0.name.timeline.idText) }
+        let conflicts = (chains.conflictingChains(of: own) + unrelated).map(\.name)
         if !conflicts.isEmpty, chain?.hasConflict == false { report(.conflict(conflicts)) }
         chain?.hasConflict = !conflicts.isEmpty
         let successors = chains.filter { $0.supersedes(own) }

@@ -96,39 +96,15 @@ extension [ArchiveChain] {
         return marks.filter { $0.chain == chain.name.path }.map(\.ownRevision).min()
     }
 
-    /// The timeline from which `timeline` was restored, and at which revision; nil if none is known.
-    package func parent(of timeline: UInt64) -> (id: UInt64, revision: Int64)? {
-        lazy.filter { $0.name.timeline == timeline }.compactMap(\.origin).first.flatMap {
-            $0.parent == 0 ? nil : ($0.parent, $0.parentRevision)
-        }
-    }
-
-    /// Returns `timeline` and its ancestors, each with its last revision that is part of `timeline`'s history.
-    package func lineage(of timeline: UInt64) -> [(id: UInt64, revision: Int64)] {
-        var lineage = [(id: timeline, revision: Int64.max)]
-        while let last = lineage.last, let parent = parent(of: last.id),
-            !lineage.contains(where: { $0.id == parent.id })
-        {
-            lineage.append((parent.id, Swift.min(parent.revision, last.revision)))
-        }
-        return lineage
-    }
-
-    /// Whether two timelines have a common ancestor.
-    package func areRelated(_ one: UInt64, _ other: UInt64) -> Bool {
-        lineage(of: one).last?.id == lineage(of: other).last?.id
-    }
-
     /// The chains of unrelated clusters that were in the archive before `timeline` and any timeline related to it.
     ///
     /// Such chains suggest that the cluster was bootstrapped empty by accident. They are no longer returned once an
     /// operator has accepted `timeline` by requesting a base.
-    package func unrelatedChains(to timeline: UInt64) -> [ArchiveChain] {
-        let relatives = filter { areRelated($0.name.timeline, timeline) }
+    func unrelatedChains(to timeline: UInt64, by ancestry: Ancestry) -> [ArchiveChain] {
+        let family = ancestry.relatives(of: timeline)
+        let relatives = filter { family.contains($0.name.timeline) }
         return filter { other in
-            guard other.origin != nil, !areRelated(other.name.timeline, timeline) else {
-                return false
-            }
+            guard other.origin != nil, !family.contains(other.name.timeline) else { return false }
             return !relatives.contains {
                 other.hasSeenEnd(of: $0) != nil
                     || $0.origin?.isConfirmed == true && $0.supersedes(other)

@@ -1,9 +1,8 @@
 // ArchiveCatalog+Points.swift: resolves a revision, a time or "the newest" to one state of an archive.
 // Belongs here: the search, and rejecting uncertain results. Never here: choosing a timeline
-// (ArchiveCatalog+Timelines.swift), replay (ArchiveRebuild.swift). All archive commands resolve their point here.
+// (ArchiveCatalog+Timelines.swift), replay (ArchiveRebuild.swift).
 
 internal import Etcd
-package import Formatting
 internal import Member
 package import Offline
 internal import Storage
@@ -15,14 +14,7 @@ package struct ArchiveTarget {
     /// Changes without a revision, such as user changes, are included if committed before this Unix time.
     let second: Int64?
     /// Warnings for the operator about the chosen state.
-    package var warnings: [String] = []
-
-    package var fields: [(String, JSON)] {
-        [
-            ("timeline", JSON(chain.name.timeline.idText)), ("chain", JSON(chain.name.text)),
-            ("revision", JSON(revision)), ("warnings", JSON(strings: warnings)),
-        ]
-    }
+    var warnings: [String] = []
 }
 
 extension ArchiveCatalog {
@@ -34,7 +26,7 @@ extension ArchiveCatalog {
     ///   - point: nil for the newest state.
     ///   - named: the timeline to search; nil searches the newest timeline, then its related timelines.
     ///   - latest: an upper bound on the store's revision at the time of `point`, if known.
-    package func resolve(
+    func resolve(
         _ point: HistoryPoint?, on named: UInt64?, notAfter latest: Int64? = nil
     ) throws(CommandError) -> ArchiveTarget {
         let timeline = if let named { named } else { try newestTimeline() }
@@ -43,9 +35,8 @@ extension ArchiveCatalog {
             throw .refused(
                 "\(store.location) has nothing of this cluster's timeline, \(timeline.idText)")
         }
-        let branches = chains.filter {
-            named == nil && chains.areRelated($0.name.timeline, timeline)
-        }
+        let relatives = named == nil ? ancestry.relatives(of: timeline) : []
+        let branches = chains.filter { relatives.contains($0.name.timeline) }
         var target: ArchiveTarget
         switch point?.kind {
         case .revision(let revision): target = try find(revision, in: lineage, orElse: branches)
@@ -65,9 +56,6 @@ extension ArchiveCatalog {
             try checkNothingNewer(than: newest, isAnyTimeline: named == nil)
         }
         target.warnings += warnings(of: target, in: lineage)
-        if named == nil, target.chain.name.timeline == timeline {
-            target.warnings += omissionWarnings(of: timeline) + unrelatedWarnings(for: target)
-        }
         return target
     }
 
@@ -193,16 +181,15 @@ extension ArchiveCatalog {
         guard let end = chain.end else { return }
         let remedy =
             "To use the archive's last state, pass --timeline=\(chain.name.timeline.idText) --to=\(end.revision)"
+        let replaced = replacedTimelines.subtracting([chain.name.timeline])
         for other in chainsWithoutBase where !chain.supersedes(other) {
-            guard let later = other.end else { continue }
+            guard let later = other.end, !replaced.contains(other.name.timeline) else { continue }
             let isOwn = other.name.timeline == chain.name.timeline
             let isLater = (other.latestSecond, later.revision) > (chain.latestSecond, end.revision)
             guard later.hash != end.hash,
                 isOwn ? isLater || later.index > end.index : isAnyTimeline && isLater
             else { continue }
-            throw .refused(
-                "\(store.location)\(other.name.path) has later changes, up to revision \(later.revision), but its "
-                    + "base is missing or not yet complete. \(remedy)")
+            throw missingBaseError(other, remedy: remedy)
         }
         guard let backup = scheduledBackup(newerThan: chain, isAnyTimeline: isAnyTimeline) else {
             return
@@ -216,20 +203,28 @@ extension ArchiveCatalog {
                 + "revision \(backup.revision): \(advice). \(remedy)")
     }
 
+    func missingBaseError(_ chain: ArchiveChain, remedy: String) -> CommandError {
+        .refused(
+            "\(store.location)\(chain.name.path) has later changes, up to revision \(chain.end?.revision ?? 0), but "
+                + "its base is missing or not yet complete. \(remedy)")
+    }
+
     /// The newest scheduled backup with changes that come after the end of `chain` and are in no other chain.
     package func scheduledBackup(newerThan chain: ArchiveChain, isAnyTimeline: Bool)
         -> ScheduledBackup?
     {
-        scheduled.last { backup in
+        let replaced = replacedTimelines
+        return scheduled.last { backup in
             let isArchived = chains.contains { other in
                 // A rollback reuses revisions, so a superseded chain covers only backups made before `chain` began.
-                other.name.timeline == backup.timeline ?? chain.name.timeline
+                other.name.timeline
+                    == (backup.timeline == 0 ? chain.name.timeline : backup.timeline)
                     && other.end?.revision ?? 0 >= backup.revision
                     && (other.name.timeline != chain.name.timeline || !chain.supersedes(other)
                         || backup.second <= chain.name.created)
             }
             guard !isArchived, backup.timeline != chain.name.timeline else { return !isArchived }
-            guard isAnyTimeline,
+            guard isAnyTimeline, !replaced.contains(backup.timeline),
                 backup.second > max(chain.latestSecond, (chain.bases.last?.since ?? 0) - 1)
             else {
                 return false
@@ -237,7 +232,8 @@ extension ArchiveCatalog {
             // Ignore an unrelated cluster that made backups to the same location while this cluster was running.
             let first = scheduled.first { $0.timeline == backup.timeline } ?? backup
             return first.second > chain.latestSecond
-                || backup.parent().map(timelines.contains) ?? true
+                || (ancestry.parent(of: backup.timeline)?.id ?? backup.parent()).map(
+                    timelines.contains) ?? true
         }
     }
 
@@ -273,45 +269,11 @@ extension ArchiveCatalog {
         }
     }
 
-    /// Warns about changes on ancestor timelines that a timeline lacks.
-    ///
-    /// An idle cluster writes nothing, so the archive cannot distinguish a test restore from the cluster's successor.
-    private func omissionWarnings(of timeline: UInt64) -> [String] {
-        chains.lineage(of: timeline).dropFirst().compactMap { id, revision in
-            let last = ownChains(of: id).first?.end?.revision ?? 0
-            guard last > revision else { return nil }
-            return
-                "using timeline \(timeline.idText), which left timeline \(id.idText) at revision \(revision) and lacks "
-                + "its changes up to revision \(last). If that restore was only a test, use --timeline=\(id.idText)"
-        }
-    }
-
-    /// Warns if an unrelated timeline has more revisions: the newest timeline may have started empty by accident.
-    private func unrelatedWarnings(for target: ArchiveTarget) -> [String] {
-        timelines.compactMap { other in
-            guard !chains.areRelated(other, target.chain.name.timeline),
-                let last = ownChains(of: other).first?.end,
-                last.revision > target.chain.end?.revision ?? 0
-            else { return nil }
-            return
-                "the unrelated timeline \(other.idText) reaches revision \(last.revision). If the newest one began "
-                + "after the loss of a disk, use --timeline=\(other.idText)"
-        }
-    }
-
-    /// The highest archived revision of a timeline, of its relatives, and of all chains without a base.
-    package func highestRevision(around timeline: UInt64) -> Int64 {
-        let archived = (chains + chainsWithoutBase).filter {
-            $0.bases.isEmpty || chains.areRelated($0.name.timeline, timeline)
-        }
-        return archived.compactMap(\.end?.revision).max() ?? 0
-    }
-
-    private func outOfRangeError(_ point: String, _ chains: [ArchiveChain]) -> CommandError {
+    func outOfRangeError(_ point: String, _ chains: [ArchiveChain]) -> CommandError {
         let backups = scheduled.last.map {
             "\n  scheduled backups up to revision \($0.revision): \($0.path)"
         }
-        let advice = timelines.count > 1 ? " in this history; --timeline chooses another" : ""
+        let advice = allTimelines.count > 1 ? " in this history; --timeline chooses another" : ""
         return .refused(
             "\(store.location) does not have \(point)\(advice). It has:\(windows(of: chains))\(backups ?? "")"
         )

@@ -1,16 +1,33 @@
-// ArchiveCatalog+Timelines.swift: the tree of timelines, and which timeline a command uses.
-// Belongs here: that choice, and failing if it is ambiguous. Never here: finding a point (ArchiveCatalog+Points.swift),
-// the order of two chains (Backup/Archive/ChainOrder.swift).
+// ArchiveCatalog+Timelines.swift: which timeline a command uses.
+// Belongs here: that choice, and failing if it is ambiguous. Never here: finding a point (ArchiveCatalog+Choice.swift),
+// relations of timelines (Ancestry.swift), the order of two chains (ChainOrder.swift).
 
 internal import Etcd
 internal import Member
 package import Offline
 
 extension ArchiveCatalog {
-    /// The timelines, newest first.
-    package var timelines: [UInt64] {
+    /// The timelines of the archive, newest first.
+    package var timelines: [UInt64] { Self.distinct(chains.map(\.name.timeline)) }
+
+    /// The timelines of the archive, followed by those that have only scheduled backups.
+    var allTimelines: [UInt64] { Self.distinct(timelines + scheduled.reversed().map(\.timeline)) }
+
+    private static func distinct(_ timelines: [UInt64]) -> [UInt64] {
         var seen = Set<UInt64>()
-        return chains.map(\.name.timeline).filter { seen.insert($0).inserted }
+        return timelines.filter { seen.insert($0).inserted }
+    }
+
+    /// The timelines that a successor has replaced; one that has left no backup of its own does not count.
+    var replacedTimelines: Set<UInt64> {
+        #if SIMULATION
+            if RestoreBug.replacedPreferred.isPlanted { return [] }
+        #endif
+        let all = allTimelines
+        return Set(
+            (all + chainsWithoutBase.map(\.name.timeline)).filter {
+                ancestry.successors(of: $0).contains(where: all.contains)
+            })
     }
 
     /// Resolves the value of `--timeline`; nil if it is empty.
@@ -25,29 +42,68 @@ extension ArchiveCatalog {
             }
             return chain.name.timeline
         }
-        if let timeline = UInt64(text, radix: 16), timelines.contains(timeline) { return timeline }
-        throw .usage(
-            "--timeline: \(store.location) has \(timelines.map(\.idText).joined(separator: ", ")), but not \(text)"
-        )
+        if let timeline = UInt64(text, radix: 16), allTimelines.contains(timeline) {
+            return timeline
+        }
+        let names = allTimelines.map(\.idText).joined(separator: ", ")
+        throw .usage("--timeline: \(store.location) has \(names), but not \(text)")
     }
 
-    /// The timeline that began after all others had ended.
+    /// The timeline that began after all others had ended, except for those that were replaced.
     ///
     /// - Throws: if there is none, or if it may belong to a cluster that was accidentally bootstrapped empty.
     package func newestTimeline() throws(CommandError) -> UInt64 {
-        let heads = chains.heads.map(\.name.timeline)
-        guard let newest = heads.first else {
-            throw .refused("\(store.location) has no complete base")
+        let replaced = replacedTimelines
+        let current = chains.filter { !replaced.contains($0.name.timeline) }
+        guard let newest = current.heads.first?.name.timeline else {
+            return try newestTimeline(among: scheduled.filter { !replaced.contains($0.timeline) })
         }
-        guard heads.contains(where: { $0 != newest }) || !chains.unrelatedChains(to: newest).isEmpty
-        else { return newest }
-        let areRelated = timelines.allSatisfy { chains.areRelated($0, newest) }
+        let rivals = current.heads + current.unrelatedChains(to: newest, by: ancestry)
+        try refuseIfAmbiguous(newest, besides: rivals.map(\.name.timeline))
+        return newest
+    }
+
+    /// The same for scheduled backups, whose order only their names tell.
+    private func newestTimeline(among backups: [ScheduledBackup]) throws(CommandError) -> UInt64 {
+        guard let last = backups.last,
+            let first = backups.first(where: { $0.timeline == last.timeline })
+        else { throw .refused("\(store.location) has no complete base") }
+        #if SIMULATION
+            if RestoreBug.replacedPreferred.isPlanted { return last.timeline }
+        #endif
+        let record = recovery.records.first { $0.timeline == last.timeline }
+        let confirmed = min(record?.confirmedSecond ?? 0, last.second)
+        let relatives = ancestry.relatives(of: last.timeline)
+        let rivals = backups.filter { other in
+            let mayHaveLostData =
+                other.revision > last.revision && !relatives.contains(other.timeline)
+            return other.second > confirmed && (other.second > first.second || mayHaveLostData)
+        }
+        try refuseIfAmbiguous(last.timeline, besides: rivals.map(\.timeline))
+        return last.timeline
+    }
+
+    private func refuseIfAmbiguous(_ newest: UInt64, besides rivals: [UInt64]) throws(CommandError)
+    {
+        let candidates = Self.distinct([newest] + rivals)
+        guard candidates.count > 1 else { return }
         let kind =
-            areRelated ? "timelines that were written at the same time" : "unrelated timelines"
+            ancestry.relatives(of: newest).isSuperset(of: candidates)
+            ? "timelines that were written at the same time" : "unrelated timelines"
+        let ends = candidates.map { "\n  timeline \($0.idText) ends with \(end(of: $0).text)" }
         throw .refused(
-            "\(store.location) has \(kind) (\(timelines.map(\.idText).joined(separator: ", "))): choose one with "
-                + "--timeline. \"martlet backup list\" describes them, and \"martlet backup now\" on the right cluster "
-                + "makes its timeline the default")
+            "\(store.location) has \(kind): choose one with --timeline. \"martlet backup now\" on the right cluster "
+                + "makes its timeline the default\(ends.joined())")
+    }
+
+    /// The last revision of a timeline in the archive or in a scheduled backup.
+    func end(of timeline: UInt64) -> (revision: Int64, text: String) {
+        let archived = ownChains(of: timeline).prefix(1).map {
+            ($0.end?.revision ?? 0, $0.latestSecond)
+        }
+        let backups = scheduled.filter { $0.timeline == timeline }.map { ($0.revision, $0.second) }
+        let (revision, second) = (archived + backups).max { $0.0 < $1.0 } ?? (0, 0)
+        return (revision, "revision \(revision) (\(CivilTime.text(second)))")
     }
 
     /// The chains of one timeline, newest first.
@@ -57,7 +113,7 @@ extension ArchiveCatalog {
 
     /// The chains of a timeline and of its ancestors, in the order in which they are searched.
     package func chains(of timeline: UInt64) -> [(chain: ArchiveChain, revisionMax: Int64)] {
-        chains.lineage(of: timeline).flatMap { id, revision in
+        ancestry.lineage(of: timeline).flatMap { id, revision in
             ownChains(of: id).map { ($0, revision) }
         }
     }

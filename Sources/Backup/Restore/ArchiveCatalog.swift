@@ -17,12 +17,12 @@ package func withArchiveErrors<Result>(
 /// A scheduled backup in the same location as an archive, described by its file name.
 package struct ScheduledBackup: Equatable {
     package let path: String
-    /// Nil for backups from older releases, whose file names lack the timeline.
-    package let timeline: UInt64?
+    /// 0 for backups from older releases, whose file names lack the timeline.
+    package let timeline: UInt64
     package let revision: Int64
     package let second: Int64
 
-    package init(path: String, timeline: UInt64?, revision: Int64, second: Int64) {
+    package init(path: String, timeline: UInt64, revision: Int64, second: Int64) {
         self.path = path
         self.timeline = timeline
         self.revision = revision
@@ -48,30 +48,58 @@ package struct ScheduledBackup: Equatable {
     }
 }
 
+/// The plain or the encrypted backups of a place.
 package struct ArchiveCatalog {
+    /// Opens a scheduled backup; a download goes beside the given path.
+    package typealias Opener = (ScheduledBackup, String) throws(CommandError) -> InputFile
+
     package let store: any ArchiveStore
     /// The chains that have a base, newest first.
     package internal(set) var chains: [ArchiveChain]
     /// The chains whose first base is missing or incomplete.
     let chainsWithoutBase: [ArchiveChain]
-    /// The scheduled backups, oldest first.
+    /// The scheduled backups, oldest first, including those that are not of this catalog's kind.
     package let scheduled: [ScheduledBackup]
+    package let recovery: RecoveryFolder
+    package let ancestry: Ancestry
+    private let open: Opener
 
     /// - Parameter scheduled: must be listed before this call, so that the archive's listing is at least as recent.
-    package init(_ store: any ArchiveStore, scheduled: [ScheduledBackup] = []) throws(CommandError)
-    {
+    package init(
+        _ store: any ArchiveStore, scheduled: [ScheduledBackup] = [],
+        open: @escaping Opener = { (backup, _) throws(CommandError) in try InputFile(backup.path) }
+    ) throws(CommandError) {
         self.store = store
         self.scheduled = scheduled.sorted { ($0.second, $0.revision) < ($1.second, $1.revision) }
-        let all = try withArchiveErrors { () throws(ArchiveError) in
-            try ArchiveChain.list(in: store)
+        self.open = open
+        let (all, recovery) = try withArchiveErrors { () throws(ArchiveError) in
+            (try ArchiveChain.list(in: store), try RecoveryFolder(store))
         }
         chains = all.filter { !$0.bases.isEmpty }.newestFirst
         chainsWithoutBase = all.filter { $0.bases.isEmpty }
+        self.recovery = recovery
+        ancestry = try withArchiveErrors { () throws(ArchiveError) in try Ancestry(all, recovery) }
     }
 
     /// Lists the archive again, keeping the list of scheduled backups.
     package func refreshed() throws(CommandError) -> ArchiveCatalog {
-        try ArchiveCatalog(store, scheduled: scheduled)
+        try ArchiveCatalog(store, scheduled: scheduled, open: open)
+    }
+
+    package var isEncrypted: Bool { store is EncryptedArchive }
+
+    /// The scheduled backups of this catalog's kind, oldest first.
+    package var ownBackups: [ScheduledBackup] { scheduled.filter { $0.isEncrypted == isEncrypted } }
+
+    package var isEmpty: Bool { chains.isEmpty && ownBackups.isEmpty }
+
+    /// Fetches and decrypts a scheduled backup; temporary files go beside `sibling`.
+    package func snapshot(of backup: ScheduledBackup, beside sibling: String) throws(CommandError)
+        -> SnapshotFile
+    {
+        let file = try open(backup, sibling)
+        guard let keys = (store as? EncryptedArchive)?.keys else { return try SnapshotFile(file) }
+        return try SnapshotFile(decrypting: file, as: backup.name, with: keys, beside: sibling)
     }
 
     /// Whether a flag's value names an archive rather than a file.

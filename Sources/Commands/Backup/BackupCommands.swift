@@ -2,6 +2,7 @@
 // Belongs here: the output and the exit status. Never here: reading the archive (Backup/Restore).
 
 internal import Backup
+internal import Bolt
 internal import Etcd
 internal import Formatting
 internal import Glibc
@@ -23,12 +24,14 @@ struct BackupCommands {
             """
         ) { (command) throws(CommandError) in try command.list() },
         command(
-            "verify", "prove that a continuous backup can be restored",
+            "verify", "prove that the backups in a place can be restored",
             """
             Replays every base and log file of a continuous backup, compares the hashes that the cluster had, and
             checks the newest database. It exits with status 1 if a file is missing or corrupt, and prints what
             can still be restored; also if a restore without --to would refuse, as it does when the place holds
-            newer changes. It needs space for one copy of the database in TMPDIR, or in /var/tmp.
+            newer changes. Without an archive, it checks the scheduled backup that a restore would use. To test
+            your copy of the recovery key, pass it: no other key is used then.
+            It needs space for one copy of the database in TMPDIR, or in /var/tmp.
             """
         ) { (command) throws(CommandError) in try command.verify() },
     ]
@@ -40,6 +43,7 @@ struct BackupCommands {
     /// The place's plain archive, which may be `catalog`.
     private let plain: ArchiveCatalog?
     private let output: OutputFormat
+    private let source: BackupSource
     /// The value of `--timeline`, and the timeline that it names.
     private let named: (text: String, timeline: UInt64?)
 
@@ -59,28 +63,34 @@ struct BackupCommands {
             let text = flags.text("timeline")
             let source = try BackupSource(flags)
             let contents = try source.contents(of: flags.files[0])
+            let place = flags.files[0]
+            let plain = contents.plain.flatMap { $0.chains.isEmpty ? nil : $0 }
+            guard name != "list" || !contents.chains.isEmpty else {
+                throw BackupSource.lacksArchive(place, scheduled: contents.scheduled)
+            }
             // Showing a plain archive trusts nothing in it.
-            let isOnlyPlain = name == "list" && contents.encrypted == nil
+            let isOnlyPlain = name == "list" && contents.encrypted?.chains.isEmpty != false
             var catalog =
-                if isOnlyPlain, let plain = contents.plain { plain } else {
-                    try source.archive(in: contents, at: flags.files[0])
+                if isOnlyPlain, let plain { plain } else {
+                    try source.catalog(in: contents, at: place)
                 }
             let timeline = try catalog.timeline(named: text)
             try run(
                 BackupCommands(
-                    catalog: catalog, plain: contents.plain, output: output, named: (text, timeline)
+                    catalog: catalog, plain: plain, output: output, source: source,
+                    named: (text, timeline)
                 ))
         }
     }
 
-    private var timelines: [UInt64] { named.timeline.map { [$0] } ?? catalog.timelines }
+    private var timelines: [UInt64] { catalog.timelines.filter { $0 == named.timeline ?? $0 } }
 
     /// The target of a restore without `--to`.
-    private func newest(in catalog: ArchiveCatalog) -> Result<ArchiveTarget, CommandError> {
-        Result { () throws(CommandError) in try catalog.resolve(nil, on: named.timeline) }
+    private func newest(in catalog: ArchiveCatalog) -> Result<ChosenState, CommandError> {
+        Result { () throws(CommandError) in try catalog.choose(nil, on: named.timeline) }
     }
 
-    private static func fields(_ newest: Result<ArchiveTarget, CommandError>) -> [(String, JSON)] {
+    private static func fields(_ newest: Result<ChosenState, CommandError>) -> [(String, JSON)] {
         switch newest {
         case .success(let target): [("default_restore", JSON(target.fields)), ("refusal", .null)]
         case .failure(let error): [("default_restore", .null), ("refusal", JSON("\(error)"))]
@@ -89,14 +99,16 @@ struct BackupCommands {
 
     /// Prints the heading of a timeline, and returns the same information as JSON fields.
     private func printHeading(_ timeline: UInt64) -> [(String, JSON)] {
-        let parent = catalog.chains.parent(of: timeline)
+        let parent = catalog.ancestry.parent(of: timeline)
         let origin = parent.map {
             ", restored from timeline \($0.id.idText) at revision \($0.revision)"
         }
-        output.printLine("timeline \(timeline.idText)\(origin ?? "")")
+        let successor = catalog.ancestry.successors(of: timeline).first?.idText
+        let fate = successor.map { ", replaced by timeline \($0)" }
+        output.printLine("timeline \(timeline.idText)\(origin ?? "")\(fate ?? "")")
         return [
             ("timeline", JSON(timeline.idText)), ("parent", JSON(parent?.id.idText)),
-            ("parent_revision", JSON(parent?.revision)),
+            ("parent_revision", JSON(parent?.revision)), ("replaced_by", JSON(successor)),
         ]
     }
 
@@ -119,14 +131,13 @@ struct BackupCommands {
         let encryption = describeEncryption()
         let newest = newest(in: catalog)
         switch newest {
-        case .success(let target):
-            output.printLine(
-                "a restore returns revision \(target.revision) of chain \(target.chain.name.text)")
+        case .success(let state): output.printLine("a restore returns \(state)")
         case .failure(let error): output.printLine("a restore refuses: \(RowText.line("\(error)"))")
         }
         let scheduled = catalog.scheduled.map { backup in
             JSON([
-                ("path", JSON(backup.path)), ("timeline", JSON(backup.timeline?.idText)),
+                ("path", JSON(backup.path)),
+                ("timeline", JSON(backup.timeline == 0 ? nil : backup.timeline.idText)),
                 ("revision", JSON(backup.revision)), ("encrypted", JSON(backup.isEncrypted)),
                 ("time", JSON(CivilTime.timestamp(backup.second))),
             ])
@@ -138,7 +149,7 @@ struct BackupCommands {
 
     /// Prints what the place has in plain besides an encrypted archive, and returns that as JSON fields.
     private func describeEncryption() -> [(String, JSON)] {
-        let isEncrypted = catalog.store is EncryptedArchive
+        let isEncrypted = catalog.isEncrypted
         if isEncrypted {
             output.printLine("the archive is encrypted")
             if let plain, let revision = plain.chains.first?.end?.revision {
@@ -248,6 +259,12 @@ struct BackupCommands {
             verified.append(JSON(fields + [("restorable", JSON(ranges))]))
         }
         let newest = try newestOnceCaughtUp()
+        if case .success(let state) = newest,
+            case .failure(let error) = Result(catching: { try checkRest(of: state) })
+        {
+            output.printLine(RowText.line("\(error)"))
+            faults.append("\(error)")
+        }
         let isIntact = if case .success = newest { faults.isEmpty } else { false }
         try output.finish(
             [
@@ -255,17 +272,55 @@ struct BackupCommands {
                 ("faults", JSON(strings: faults)),
             ]
                 + Self.fields(newest))
-        for warning in try newest.get().warnings { Console.warn("martlet: \(warning)") }
+        let state = try newest.get()
+        state.printWarnings()
         guard faults.isEmpty else {
             let other =
-                catalog.store is EncryptedArchive ? ", or ones that this key does not open" : ""
-            throw .refused("the archive has missing or corrupt files\(other)")
+                catalog.isEncrypted ? ", or ones that this key does not open" : ""
+            throw .refused("the backups have missing or corrupt files\(other)")
         }
-        output.printLine("all files are intact")
+        if catalog.isEncrypted, !source.isKeyGiven {
+            Console.warn(
+                "martlet: this used the member's keys; to test your copy, pass --\(BackupSource.keyFlag.name)"
+            )
+        }
+        switch state.source {
+        case .archive: output.printLine("all files are intact")
+        case .scheduled: output.printLine("a restore returns \(state), which is intact")
+        }
+    }
+
+    /// Opens what a restore of a state needs besides the archive's chains.
+    private func checkRest(of state: ChosenState) throws(CommandError) {
+        if catalog.isEncrypted {
+            _ = try catalog.records(for: state, isNamed: named.timeline != nil)
+        }
+        guard case .scheduled(let backup) = state.source else { return }
+        let snapshot = try catalog.snapshot(of: backup, beside: ScratchFile.systemSiblingPath)
+        try snapshot.checkIntegrity(isQuiet: false)
+        let hadArchive: Bool
+        switch snapshot.kind {
+        case .martlet:
+            let image = try MartletImage(snapshot.file)
+            try image.verify()
+            hadArchive = try withFileErrors(backup.path) { () throws(StorageError) in
+                try ArchiveRecord(storedOn: image.connection).expectsArchive
+            }
+        case .etcd:
+            let store = try EtcdStore(snapshot.file)
+            _ = try store.verify(isQuiet: false)
+            hadArchive = try withFileErrors(backup.path) { () throws(BoltError) in
+                try CarriedSettings(store.bolt).hadArchive
+            }
+        }
+        guard hadArchive else { return }
+        throw .refused(
+            "\(backup.path) is intact, but its cluster has a continuous backup, and this place has no base of it"
+        )
     }
 
     /// Like `newest(in:)`, but gives the archive the RPO plus `graceSeconds` to catch up with a newer scheduled backup.
-    private func newestOnceCaughtUp() throws(CommandError) -> Result<ArchiveTarget, CommandError> {
+    private func newestOnceCaughtUp() throws(CommandError) -> Result<ChosenState, CommandError> {
         var catalog = catalog
         while case .failure = newest(in: catalog), let chain = catalog.chains.first,
             let base = chain.bases.last,

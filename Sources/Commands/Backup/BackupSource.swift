@@ -15,7 +15,7 @@ struct BackupSource {
         "recovery-key-file", default: "",
         help:
             "File with the key of encrypted backups, or - for standard input. Defaults to \(variable), "
-            + "and to the keys of a member on this machine.")
+            + "and otherwise to the keys of a member on this machine.")
     static let flags = [
         keyFlag,
         CommandFlag(
@@ -24,7 +24,9 @@ struct BackupSource {
     ]
     private static let variable = "MARTLET_RECOVERY_KEY"
 
-    private(set) var keys: [RecoveryKey]
+    /// The keys that the operator has given or, only without any, those of a member on this machine.
+    private(set) var keys: [RecoveryKey] = []
+    let isKeyGiven: Bool
     /// False on a member that only keeps the keys from before encryption was turned off.
     private var expectsEncryption: Bool
     private let allowsPlain: Bool
@@ -35,32 +37,33 @@ struct BackupSource {
     }
 
     init(_ flags: CommandFlags, allowsPlain: Bool) throws(CommandError) {
-        keys = try Self.givenKeys(flags)
+        let given = try Self.givenKeys(flags)
+        var held: [RecoveryKey] = []
         self.allowsPlain = allowsPlain
-        expectsEncryption = !keys.isEmpty
-        guard let member = LocalMember.find(),
-            case .success(let configuration) = Result(catching: { try member.load().configuration })
-        else { return }
-        if !configuration.backup.keyFile.isEmpty {
-            // On a host that is being rebuilt, the member's file may be missing while the operator has the key.
-            let held = Result {
-                try RecoveryKey.all(inFile: member.path(configuration.backup.keyFile))
-            }
-            keys = keys.adding(held.orNil ?? [])
+        isKeyGiven = !given.isEmpty
+        expectsEncryption = isKeyGiven
+        let member = LocalMember.find()
+        let configuration = Result { try member?.load().configuration }.orNil ?? nil
+        if let member, let file = configuration?.backup.keyFile, !file.isEmpty {
+            held = Result { try RecoveryKey.all(inFile: member.path(file)) }.orNil ?? []
             expectsEncryption = true
-        } else if !configuration.caDirectory.isEmpty {
-            let folder = CAFolder(member.path(configuration.caDirectory))
-            guard let config = Result(catching: folder.backupConfig).orNil else { return }
-            keys = keys.adding(Result(catching: folder.recoveryKeys).orNil ?? [])
+        } else if let member, let path = configuration?.caDirectory, !path.isEmpty,
+            case let folder = CAFolder(member.path(path)),
+            let config = Result(catching: folder.backupConfig).orNil
+        {
+            held = Result(catching: folder.recoveryKeys).orNil ?? []
             expectsEncryption = expectsEncryption || config.hasKey
             if let place = config.values[.bucket]?.text,
-                case .success(let credentials?) = Result(catching: {
-                    try folder.credentials(config.credentials)
-                })
+                let credentials = Result(catching: { try folder.credentials(config.credentials) })
+                    .orNil ?? nil
             {
                 stored = (Self.bucket(of: place), credentials)
             }
         }
+        keys = isKeyGiven ? given : held
+        #if SIMULATION
+            if RestoreBug.ownKeysAdded.isPlanted { keys = given.adding(held) }
+        #endif
     }
 
     private static func givenKeys(_ flags: CommandFlags) throws(CommandError) -> [RecoveryKey] {
@@ -117,7 +120,7 @@ struct BackupSource {
         let directory = String(path.dropLast(name.count)) + "."
         // The recovery records beside a backup have the former keys.
         let records = try location(directory).encryptedStore(keys: keys)
-        _ = Result(catching: records.recoveryRecords)
+        _ = Result { try RecoveryFolder(records) }
         return try SnapshotFile(
             decrypting: file, as: allowsPlain ? nil : name, with: records.keys, beside: sibling)
     }
@@ -126,109 +129,118 @@ struct BackupSource {
 
     /// What a place has.
     struct Contents {
-        let location: ArchiveLocation
         let scheduled: [ScheduledBackup]
-        let store: EncryptedArchive
-        /// Each is nil unless it has a complete base.
+        /// Each is nil unless it has a complete base or a scheduled backup.
         var encrypted: ArchiveCatalog?
         var plain: ArchiveCatalog?
         let listedAt = MonotonicClock.nanoseconds
 
+        var chains: [ArchiveChain] { (encrypted?.chains ?? []) + (plain?.chains ?? []) }
+
         /// The ends of the chains, and the scheduled backups.
-        fileprivate func ends(besides timeline: UInt64) -> Set<String> {
-            let chains = (encrypted?.chains ?? []) + (plain?.chains ?? [])
-            return Set(
+        fileprivate func ends(besides timeline: UInt64?) -> Set<String> {
+            Set(
                 chains.filter { $0.name.timeline != timeline }.map {
                     "\($0.name.text) \($0.end?.index ?? 0)"
                 }
                     + scheduled.filter { $0.timeline != timeline }.map(\.name))
         }
 
-        /// Whether the plain archive has changes after the end of the encrypted one.
+        /// Whether the plain backups go on after the end of the encrypted ones.
         var isPlainNewer: Bool {
-            guard let plain = plain?.chains.first else { return false }
-            guard let encrypted = encrypted?.chains.first else { return true }
-            return plain.name.timeline == encrypted.name.timeline
-                ? plain.end?.index ?? 0 > encrypted.end?.index ?? 0
-                : plain.latestSecond > encrypted.latestSecond
+            guard let plain, let encrypted else { return plain != nil }
+            guard let last = encrypted.chains.first else {
+                let second = plain.chains.first?.latestSecond ?? plain.ownBackups.last?.second
+                return second ?? 0 > encrypted.ownBackups.last?.second ?? 0
+            }
+            // The encrypted archive's own search notices a plain scheduled backup with later changes.
+            guard let chain = plain.chains.first else { return false }
+            return chain.name.timeline == last.name.timeline
+                ? chain.end?.index ?? 0 > last.end?.index ?? 0
+                : chain.latestSecond > last.latestSecond
         }
     }
 
     func contents(of text: String) throws(CommandError) -> Contents {
         let location = try location(text)
         let scheduled = location.scheduledBackups()
-        var contents = Contents(
-            location: location, scheduled: scheduled, store: try location.encryptedStore(keys: keys)
-        )
+        var contents = Contents(scheduled: scheduled)
         // The bucket's access policy may allow listing only the folder that is in use.
         let encrypted = Result { () throws(CommandError) in
-            try ArchiveCatalog(contents.store, scheduled: scheduled)
+            try location.catalog(of: try location.encryptedStore(keys: keys), scheduled: scheduled)
         }
-        contents.encrypted = encrypted.orNil.flatMap { $0.chains.isEmpty ? nil : $0 }
-        let plain = Result { [isAlone = contents.encrypted == nil] () throws(CommandError) in
-            try location.plainArchive(scheduled: scheduled.filter { isAlone || !$0.isEncrypted })
+        contents.encrypted = encrypted.orNil.flatMap { $0.isEmpty ? nil : $0 }
+        let plain = Result { () throws(CommandError) in
+            try location.plainCatalog(scheduled: scheduled.filter { !$0.isEncrypted })
         }
-        if expectsEncryption && !allowsPlain {
-            _ = try encrypted.get()
-        } else {
-            _ = try plain.get()
-        }
-        contents.plain = plain.orNil.flatMap { $0 }
+        contents.plain = plain.orNil.flatMap { $0.isEmpty ? nil : $0 }
+        // The other kind is no substitute for scheduled backups whose folder of records cannot be read.
+        let isEncrypted =
+            expectsEncryption && !allowsPlain || scheduled.contains(where: \.isEncrypted)
+        if isEncrypted { _ = try encrypted.get() }
+        if !expectsEncryption || allowsPlain { _ = try plain.get() }
         return contents
     }
 
-    /// Lists the archive at `text`, which names a backup directory, a bucket or the archive's folder itself.
-    func archive(_ text: String) throws(CommandError) -> ArchiveCatalog {
-        try archive(in: try contents(of: text), at: text)
+    /// Lists the backups at `text`, which names a backup directory, a bucket or the archive's folder itself.
+    func catalog(_ text: String) throws(CommandError) -> ArchiveCatalog {
+        try catalog(in: try contents(of: text), at: text)
     }
 
-    func archive(in contents: Contents, at text: String) throws(CommandError) -> ArchiveCatalog {
-        if let plain = contents.plain, allowsPlain || contents.isPlainNewer {
+    /// Chooses the plain or the encrypted backups.
+    func catalog(in contents: Contents, at text: String) throws(CommandError) -> ArchiveCatalog {
+        if let plain = contents.plain, contents.isPlainNewer || allowsPlain && !plain.chains.isEmpty
+        {
             guard expectsEncryption, !allowsPlain else {
                 if !contents.isPlainNewer {
                     Console.warn(
-                        "martlet: using the plain archive, which ends before the encrypted one")
+                        "martlet: using the plain archive, which ends before the encrypted backups")
                 }
                 return plain
             }
             let other = contents.encrypted.map {
-                "; for the older, encrypted one, name \($0.store.location)"
+                "; for the older, encrypted ones, name \($0.chains.isEmpty ? "a file" : $0.store.location)"
             }
             throw .refused(
-                "the newest archive in \(text) is not encrypted, so the recovery key cannot authenticate it. If "
-                    + "you trust it, add --allow-plain\(other ?? "")")
+                "the newest backups in \(text) are not encrypted, so the recovery key cannot authenticate them. If "
+                    + "you trust them, add --allow-plain\(other ?? "")")
         }
-        guard let catalog = contents.encrypted else {
-            let files = contents.scheduled
-            let last = contents.scheduled.max { $0.second < $1.second }
-            let others = last.map {
-                "\nIt has \(Units.count(files.count, "scheduled backup")), \(files.count(where: \.isEncrypted)) "
-                    + "encrypted; the newest is \($0.path)"
-            }
-            throw .refused(
-                "\(text) has no archive with a complete base. If the members have --martlet-backup-continuous, the "
-                    + "leader's log says why. To use a scheduled backup, name its file, after you download it from a "
-                    + "bucket\(others ?? "")")
-        }
-        guard !keys.isEmpty else { throw Self.lacksKey(for: "the newest archive in \(text)") }
-        // A chain without a readable base would be taken for a corrupt one, whereas a wrong key explains them all.
-        if catalog.chains.allSatisfy({ $0.origin == nil }), let chain = catalog.chains.first {
+        guard let catalog = contents.encrypted else { throw Self.lacksArchive(text, scheduled: []) }
+        guard !keys.isEmpty else { throw Self.lacksKey(for: "the newest backup in \(text)") }
+        // Unreadable files would be taken for corrupt ones, whereas a wrong key explains them all.
+        if let chain = catalog.chains.first, catalog.chains.allSatisfy({ $0.origin == nil }) {
             _ = try withArchiveErrors { () throws(ArchiveError) in
                 try chain.manifest(of: chain.bases[0], in: catalog.store)
             }
+        } else if catalog.chains.isEmpty, catalog.recovery.records.isEmpty,
+            let timeline = catalog.recovery.timelines.first
+        {
+            _ = try catalog.record(of: timeline)
         }
         return catalog
     }
 
+    static func lacksArchive(_ place: String, scheduled: [ScheduledBackup]) -> CommandError {
+        let others = scheduled.max { $0.second < $1.second }.map { last in
+            "\nIt has \(Units.count(scheduled.count, "scheduled backup")), \(scheduled.count(where: \.isEncrypted)) "
+                + "encrypted; the newest is \(last.path). \"martlet backup verify\" shows which one a restore uses"
+        }
+        return .refused(
+            "\(place) has no archive with a complete base\(others == nil ? ", and no scheduled backup" : ""). If the "
+                + "members have --martlet-backup-continuous, the leader's log says why\(others ?? "")"
+        )
+    }
+
     /// Throws if a place changes after a listing, within the time in which a writer would show itself.
     func checkNobodyWrites(
-        after listing: Contents, to place: String, by config: BackupConfig, besides own: UInt64 = 0
+        after listing: Contents, to place: String, by config: BackupConfig,
+        besides own: UInt64? = nil
     )
         throws(CommandError)
     {
         let rpo = min(config.values[.rpo]?.number ?? 10_000, 60_000)
         let deadline = listing.listedAt + UInt64(max(0, rpo) + 1000) * 1_000_000
-        if listing.encrypted != nil || listing.plain != nil, MonotonicClock.nanoseconds < deadline {
+        if !listing.chains.isEmpty, MonotonicClock.nanoseconds < deadline {
             Console.warn("martlet: waiting: the old cluster may still write to its archive")
             _ = StopSignal().pause(until: deadline)
         }

@@ -23,16 +23,17 @@ struct ClusterArchiveCommands {
             "check [DIR|s3://BUCKET/PREFIX]", "prove that a change made now can be restored",
             """
             Makes a change that touches no key, waits until it is in the archive, and replays the state that a
-            restore without flags would return. It exits with status 0 only if that state has the change. Without
-            an operand it reads the place that the cluster names. It needs space for one copy of the database in
-            TMPDIR, or in /var/tmp.
+            restore without flags would return. It exits with status 0 only if that state has the change, and
+            encrypted backups have the present CA and settings. Without an operand it reads the place that the
+            cluster names. It needs space for one copy of the database in TMPDIR, or in /var/tmp.
             """, wait: "1m"
         ) { (command) throws(CommandError) in try command.check() },
         command(
-            "now", "write a new base to the archive",
+            "now", "write a new base to the archive, or a scheduled backup",
             """
             Makes the cluster write a new base, and waits until it is complete. If a copy of the cluster has written
-            to the archive too, the base starts a new chain, which restores then take for the newest.
+            to the archive too, the base starts a new chain, which restores then take for the newest. Without
+            continuous backup, it makes a scheduled backup, and waits for its upload.
             """, wait: "1h"
         ) { (command) throws(CommandError) in try command.takeBase() },
         command(
@@ -98,8 +99,11 @@ struct ClusterArchiveCommands {
         let began = MonotonicClock.now
         let (catalog, target) = try retrying {
             () throws(CommandError) -> (ArchiveCatalog, ArchiveTarget) in
-            let catalog = try source.archive(location)
-            let target = try catalog.resolve(nil, on: nil)
+            let catalog = try source.catalog(location)
+            let state = try catalog.choose(nil, on: nil)
+            guard case .archive(let target) = state.source else {
+                throw BackupSource.lacksArchive(location, scheduled: catalog.scheduled)
+            }
             guard target.chain.name.timeline == record.timeline else {
                 throw .refused(
                     "a restore from \(location) would return timeline \(target.chain.name.timeline.idText), and this "
@@ -120,6 +124,10 @@ struct ClusterArchiveCommands {
             }
             guard writers.contains(where: { $0.index >= record.index }) else {
                 throw .refused("no member has archived the change")
+            }
+            if catalog.isEncrypted {
+                try checkIsCurrent(
+                    try catalog.records(for: state, isNamed: false).record, before.reports)
             }
             return (catalog, target)
         }
@@ -149,8 +157,46 @@ struct ClusterArchiveCommands {
         ])
     }
 
+    /// Throws if a restore with a recovery record would undo a change of the CA or of the settings.
+    private func checkIsCurrent(_ record: RecoveryRecord, _ reports: [MemberReport])
+        throws(CommandError)
+    {
+        guard
+            reports.contains(where: {
+                $0.ca?.generation ?? 0 > record.ca.generation
+                    || $0.config?.generation ?? 0 > record.config.generation
+            })
+        else { return }
+        throw .refused("the recovery record lacks the last change of the CA or of the settings")
+    }
+
+    private func takeScheduledBackup() throws(CommandError) {
+        let record = try sendRequest(.requestBase)
+        guard record.requestSecond != 0 else { throw .refused(Self.unsupportedMessage) }
+        let writer = try retrying { () throws(CommandError) -> MemberReport in
+            guard
+                let writer = try reports().first(where: { $0.backupRequests >= record.baseRequests }
+                )
+            else {
+                throw .refused("the backup is not complete: see \"martlet status\"")
+            }
+            return writer
+        }
+        output.printLine("\(name(of: writer.id, in: [writer])) has made a scheduled backup")
+        try output.finish([("chain", .null), ("revision", .null)])
+    }
+
     private func takeBase() throws(CommandError) {
-        let before = try authorizedReports().reports
+        let (archive, before) = try authorizedReports()
+        // Settings that should be in force, and are not, must not look as if they worked.
+        let isInactive = before.contains {
+            $0.config?.hasInheritedSettings == true || $0.config?.failure.isEmpty == false
+        }
+        if !before.contains(where: { $0.has(.archives) }), !archive.expectsArchive, !isInactive,
+            before.contains(where: { $0.backupIntervalSeconds > 0 })
+        {
+            return try takeScheduledBackup()
+        }
         try requireArchive(before)
         if before.contains(where: { $0.archive?.hasConflict == true }) {
             Console.warn(
@@ -203,7 +249,9 @@ struct ClusterArchiveCommands {
 
     private func sendRequest(_ action: ArchiveRequest.Action) throws(CommandError) -> ArchiveRecord
     {
-        try client.call(.archive, ArchiveRequest(action), unsupported: Self.unsupportedMessage)
+        var request = ArchiveRequest(action)
+        request.second = WallClock.secondsSince1970
+        return try client.call(.archive, request, unsupported: Self.unsupportedMessage)
     }
 
     private static let unsupportedMessage =

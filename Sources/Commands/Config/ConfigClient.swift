@@ -5,12 +5,19 @@ internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Member
 internal import Offline
 internal import Transport
 
 struct ConfigClient {
     static let yesFlag = CommandFlag("yes", default: "false", help: "Do not ask for confirmation.")
+
+    static let credentialsFlag = CommandFlag(
+        "send-credentials", default: "false",
+        help:
+            "Store this shell's AWS access key, region, endpoint, addressing style and CA bundle on all members."
+    )
 
     private let client: ClusterClient
 
@@ -36,6 +43,22 @@ struct ConfigClient {
         guard consequences.isEmpty || isConfirmed || Console.confirm("Continue?") else {
             throw .refused("nothing was changed; --yes skips the question")
         }
+    }
+
+    /// The shell's credentials for a bucket; nil without `credentialsFlag`.
+    static func credentials(for place: String?, _ flags: CommandFlags) throws(CommandError)
+        -> BucketCredentials?
+    {
+        guard try flags.boolean(credentialsFlag.name) else { return nil }
+        guard let place else {
+            throw .usage("--send-credentials needs backup-s3=s3://BUCKET/PREFIX")
+        }
+        guard let credentials = try BucketCredentials(ofShellFor: place) else {
+            throw .refused(
+                "--send-credentials needs an access key that does not expire. For a role, give each member its "
+                    + "AWS settings, and omit the flag: see S3.md")
+        }
+        return credentials
     }
 
     /// Commits a change, and waits until the members that respond follow it.

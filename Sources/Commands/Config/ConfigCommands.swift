@@ -28,14 +28,7 @@ enum ConfigCommands {
                     \(connecting)
                     """,
                 fileCount: 1, takesMoreFiles: true,
-                flags: [
-                    CommandFlag(
-                        "send-credentials", default: "false",
-                        help:
-                            "Store this shell's AWS access key, region, endpoint and CA bundle on all members."
-                    ),
-                    ConfigClient.yesFlag,
-                ] + EndpointFlags.all),
+                flags: [ConfigClient.credentialsFlag, ConfigClient.yesFlag] + EndpointFlags.all),
             run: set),
         Command(
             words: ["config", "unset"],
@@ -84,20 +77,7 @@ enum ConfigCommands {
                     ))
             }
         }
-        var credentials: BucketCredentials?
-        if try flags.boolean("send-credentials") {
-            guard changes[.bucket] != nil else {
-                throw .usage("--send-credentials needs backup-s3=s3://BUCKET/PREFIX")
-            }
-            credentials = try BucketCredentials(
-                try ArchiveLocation.access(ProcessArguments.environment, for: "--send-credentials"))
-            guard credentials != nil else {
-                throw .refused(
-                    "--send-credentials needs an access key that does not expire. For a role, give each member its "
-                        + "AWS settings, and omit the flag: see S3.md")
-            }
-        }
-        try apply(changes, credentials, flags)
+        try apply(changes, try ConfigClient.credentials(for: changes[.bucket]??.text, flags), flags)
     }
 
     private static func unset(_ flags: CommandFlags) throws(CommandError) {
@@ -129,14 +109,20 @@ enum ConfigCommands {
         if !record.inherited.values.isEmpty,
             ordered.contains(where: { $0.isOfBackups && $1 != nil })
         {
+            let paused = record.inherited.values.map { "\($0.name)=\($0.text)" }.joined(
+                separator: " ")
             consequences.append(
-                "This discards the inactive backup settings, which \"martlet backup resume\" would use."
-            )
+                "This discards the paused backup settings: \(paused). To keep them, run \"martlet backup resume\" "
+                    + "first, with --send-credentials for another access key.")
         }
-        if credentials != nil, let place = changes[.bucket]??.text,
-            place != record.backup.values[.bucket]?.text
-        {
-            consequences += try otherClusters(in: place, besides: record, flags)
+        if let place = changes[.bucket]??.text, place != record.backup.values[.bucket]?.text {
+            if record.originalPlaces.contains(place) {
+                consequences.append(
+                    "This cluster is a copy, and \(place) has the backups of the original. Restores from there may "
+                        + "then need --timeline, or return this copy.")
+            } else if credentials != nil {
+                consequences += try otherClusters(in: place, besides: record, flags)
+            }
         }
         try ConfigClient.confirm(consequences, flags)
         try client.change(secrets: .with { $0.credentials = [credentials?.text].compactMap { $0 } })
@@ -163,6 +149,15 @@ enum ConfigCommands {
         {
             Console.warn("martlet: the backups are not encrypted: see Encryption.md")
         }
+        if let place =
+            (changes[.bucket] ?? changes[.keep].map { _ in record.backup.values[.bucket] }) ?? nil,
+            survey.reporting.contains(where: { $0.report.backupIntervalSeconds > 0 })
+        {
+            Console.warn(
+                RowText.line(
+                    "martlet: each scheduled backup is uploaded too, and Martlet never deletes those. Add a lifecycle "
+                        + "rule that expires only \(place.text)martlet-*: see S3.md"))
+        }
     }
 
     /// A warning if a bucket has another cluster's backups; the members report one that cannot be read.
@@ -174,8 +169,9 @@ enum ConfigCommands {
         let source = try BackupSource(flags, allowsPlain: true)
         guard case .success(let contents) = Result(catching: { try source.contents(of: place) })
         else { return [] }
-        let chains = (contents.encrypted?.chains ?? []) + (contents.plain?.chains ?? [])
-        let timelines = chains.map(\.name.timeline) + contents.scheduled.compactMap(\.timeline)
+        let timelines =
+            contents.chains.map(\.name.timeline)
+            + contents.scheduled.map(\.timeline).filter { $0 != 0 }
         let own = record.ancestors + [record.timeline.idText]
         guard let other = timelines.map(\.idText).first(where: { !own.contains($0) }) else {
             return []
@@ -216,7 +212,8 @@ enum ConfigCommands {
             case .archiveRetention where after < before && report.has(.archives):
                 return "The archive will lose what is older than \(next); it keeps \(now.text) now."
             case .keep where after < before && report.backupIntervalSeconds > 0:
-                return "All but the newest \(next) scheduled backups will be deleted."
+                return
+                    "All but the newest \(next) scheduled backups will be deleted from the backup directory."
             case .interval where after < before && report.backupIntervalSeconds > 0:
                 return
                     "The scheduled backups will reach less far back, unless you raise backup-keep."

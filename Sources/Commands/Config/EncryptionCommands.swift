@@ -5,6 +5,7 @@ internal import Backup
 internal import Diagnostics
 internal import Etcd
 internal import Formatting
+internal import Host
 internal import Offline
 
 enum EncryptionCommands {
@@ -42,9 +43,11 @@ enum EncryptionCommands {
                 purpose: "continue the backups of the cluster that this one replaces",
                 summary: """
                     Declares a restored or recovered cluster the replacement of the original, and activates the backup
-                    settings that it has inherited. Never run it on a test restore.
+                    settings that it has inherited. The original then stops its backups, so never run this on a test
+                    restore.
                     """,
-                fileCount: 0, flags: [ConfigClient.yesFlag] + EndpointFlags.all),
+                fileCount: 0,
+                flags: [ConfigClient.credentialsFlag, ConfigClient.yesFlag] + EndpointFlags.all),
             run: resume),
     ]
 
@@ -71,9 +74,10 @@ enum EncryptionCommands {
         try client.change(secrets: .with { $0.keys = key.text }) { () throws(CommandError) in
             Console.warn(
                 "This is the recovery key. Keep it away from the hosts and from the bucket:\n")
-            guard Console.write(Array("\(key.text)\n".utf8)) else {
+            guard Console.write(Array("\(key.text)\n".utf8)), Console.persistOutput() else {
                 throw .refused(
-                    "nothing was changed, because the key cannot be written to standard output")
+                    "nothing was changed, because standard output fails or is discarded, so the key would be lost"
+                )
             }
         } _: { change, _ in
             change.backup.key = key.recipient
@@ -105,6 +109,7 @@ enum EncryptionCommands {
                 "the cluster has no inactive backup settings: see \"martlet config list\"")
         }
         let place = inherited.values[.bucket]?.text
+        let credentials = try ConfigClient.credentials(for: place, flags)
         let source = try BackupSource(flags, allowsPlain: true)
         var listing: BackupSource.Contents?
         do throws(CommandError) {
@@ -117,6 +122,7 @@ enum EncryptionCommands {
         let last = listing?.scheduled.filter { $0.timeline != record.timeline }.map(\.second).max()
         let lines = [
             "This cluster will replace the one that it was restored from, which must be gone.",
+            "If that one comes back, it will stop its backups.",
             place.map { "It will write to \($0)." },
             last.map {
                 "The original's last scheduled backup there is of \(Units.time(seconds: $0))."
@@ -127,18 +133,32 @@ enum EncryptionCommands {
             try source.checkNobodyWrites(
                 after: listing, to: place, by: inherited, besides: record.timeline)
         }
-        try resume(by: client)
+        try resume(by: client, with: credentials)
     }
 
-    static func resume(by client: ConfigClient) throws(CommandError) {
+    /// - Parameter credentials: nil keeps those that the cluster has inherited.
+    static func resume(by client: ConfigClient, with credentials: BucketCredentials? = nil)
+        throws(CommandError)
+    {
         var values: [SettingValue] = []
-        try client.change { change, record in
-            values =
-                record.inherited.values.isEmpty ? record.backup.values : record.inherited.values
-            guard !record.inherited.values.isEmpty else { return }
-            change.backup.values = values
-            change.backup.credentials = record.inherited.credentials
-            change.resumes = true
+        do throws(CommandError) {
+            try client.change(
+                secrets: .with { $0.credentials = [credentials?.text].compactMap { $0 } }
+            ) {
+                change, record in
+                values = record.copy.values
+                guard !record.inherited.values.isEmpty else { return }
+                values = record.inherited.values
+                change.backup.values = values
+                change.backup.credentials =
+                    credentials.map { BucketCredentials.id(of: $0.text) }
+                    ?? record.inherited.credentials
+                change.resumes = true
+            }
+        } catch .refused(let reason) where credentials == nil && values[.bucket] != nil {
+            throw .refused(
+                "\(reason)\nTo give the members another access key, run \"martlet backup resume "
+                    + "--send-credentials\" with its AWS_* variables")
         }
         let text = values.map { "\($0.name)=\($0.text)" }.joined(separator: " ")
         Console.printLine(RowText.line("Backups continue with \(text)"))

@@ -60,6 +60,10 @@ struct HistoryCommand {
             let (catalog, named) = try session.archive(
                 of: session.hasSource ? nil : try session.changes())
             let timeline = if let named { named } else { try catalog.newestTimeline() }
+            guard !catalog.chains(of: timeline).isEmpty else {
+                throw BackupSource.lacksArchive(
+                    catalog.store.location, scheduled: catalog.scheduled)
+            }
             try list(catalog, timeline, through: .max, announces: true)
         } else {
             let file = try session.openFile()

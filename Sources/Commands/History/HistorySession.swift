@@ -24,7 +24,7 @@ struct KeyState {
 /// One command's view of a prefix; confined to its thread.
 final class HistorySession {
     static let sourceHelp =
-        "Backup directory or s3://BUCKET/PREFIX with a continuous backup, a backup file, an etcd snapshot, "
+        "Backup directory or s3://BUCKET/PREFIX, a backup file, an etcd snapshot, "
         + "or the client URLs of a standby. "
         + "By default, the cluster's history is used where it reaches, and otherwise its archive."
     static let namespaceFlag = CommandFlag(
@@ -226,11 +226,22 @@ final class HistorySession {
                 && !catalog.isInEarlierChain(point, on: $0.timeline) ? $0 : nil
         }
         try refuseAfterJump(point, own)
-        let target = try catalog.resolve(
-            own == nil ? point : exact ?? point, on: timeline, notAfter: own?.latest)
-        for warning in target.warnings { Console.warn("martlet: \(warning)") }
-        let rebuild = try ArchiveRebuild(from: catalog.store, beside: ScratchFile.systemSiblingPath)
-        return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
+        let wanted = own == nil ? point : exact ?? point
+        let chosen = try catalog.choose(wanted, on: timeline, for: .lookUp(latest: own?.latest))
+        chosen.printWarnings()
+        let sibling = ScratchFile.systemSiblingPath
+        switch chosen.source {
+        case .archive(let target):
+            let rebuild = try ArchiveRebuild(from: catalog.store, beside: sibling)
+            return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
+        case .scheduled(let backup):
+            let file = try PastDatabase.open(
+                try catalog.snapshot(of: backup, beside: sibling), for: bounds)
+            if case .time(let second) = wanted?.kind {
+                try refuseDiscardedPeriod(of: file, at: second)
+            }
+            return try state(of: file, at: try file.revision(at: wanted), point, live)
+        }
     }
 
     /// Returns a state of the standby that the flag names, or of its archive.
@@ -353,11 +364,13 @@ final class HistorySession {
         guard hasSource || live?.archive.isEmpty == false else {
             throw .refused("the cluster names no archive: name one with --\(sourceFlag)")
         }
-        var catalog = try backupSource().archive(hasSource ? source : live?.archive ?? "")
+        var catalog = try backupSource().catalog(hasSource ? source : live?.archive ?? "")
         if let named = try catalog.timeline(named: flags.text("timeline")) {
             return (catalog, named)
         }
-        guard let live, !hasSource || catalog.timelines.contains(live.timeline) else {
+        let timelines =
+            catalog.chains.isEmpty ? catalog.ownBackups.map(\.timeline) : catalog.timelines
+        guard let live, !hasSource || timelines.contains(live.timeline) else {
             return (catalog, nil)
         }
         for _ in 0..<Self.archivePollsMax where !live.archive.isEmpty {

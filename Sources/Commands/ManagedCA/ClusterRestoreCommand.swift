@@ -1,11 +1,12 @@
 // ClusterRestoreCommand.swift: `martlet cluster restore`: a cluster's first member, from its encrypted backups alone.
 // Belongs here: its flags, and the order of its steps. Never here: the backups (LostCluster.swift), paths and systemd
-// (ManagedHost.swift).
+// (ManagedHost.swift), the settings (Inheritance.swift).
 // The settings are written last, as in CreateCommand.swift. The backup settings stay inactive until the member serves.
 
 internal import Backup
 internal import Diagnostics
 internal import Etcd
+internal import Formatting
 internal import Glibc
 internal import Host
 internal import Machine
@@ -134,12 +135,16 @@ enum ClusterRestoreCommand {
         let settings = try host.settings(
             of: plan, changes: JoinCommand.inherited(lost.record.flags))
         let member = try host.member(with: settings)
+        let flagged = try refusingOnError { try member.load().configuration }
         var store = StorePlan(
-            cluster: try NewCluster(
-                try refusingOnError { try member.load().configuration },
-                lookup: SystemResolver().hostLookup()),
+            cluster: try NewCluster(flagged, lookup: SystemResolver().hostLookup()),
             directory: host.dataDirectory, logFolder: nil, bump: try flags.bump())
+        let inheritance = try Inheritance(from: lost, replaces: replaces)
+        let losses = lost.losses(for: flagged, hosts: plan.hosts + shared, replaces: replaces)
         Console.printLine(lost.description)
+        lost.state.printWarnings()
+        Console.printLine("These do not come back:")
+        for loss in losses + inheritance.losses { Console.printLine(RowText.line("  - \(loss)")) }
         if replaces {
             try lost.checkDoesNotRespond()
             if lost.record.ca.authorities.map(\.pin) != lost.heir.ca.authorities.map(\.pin) {
@@ -156,14 +161,17 @@ enum ClusterRestoreCommand {
             try source.checkNobodyWrites(
                 after: lost.contents, to: lost.place, by: lost.record.config.backup)
         }
-        let (config, secrets) = try inheritance(from: lost, replaces: replaces)
+        // No other restore, even of the same state at the same address, may get this cluster's ID.
+        store.salt = [.random(in: 0 ... .max)]
+        store.amend = inheritance.config.write
         try host.whileStopped { () throws(CommandError) in
             try JoinCommand.checkNoData(on: host, node, configuration, mayBeUnfinished: true)
             // A backup that cannot be read must leave the host ready for another attempt.
-            try build(&store, from: lost, with: config, flags)
+            try store.make(
+                of: lost.state, in: lost.catalog, mayRaiseBump: !flags.isGiven("bump-revision"))
             try mark()
-            try host.folder.add(secrets)
-            try host.folder.store(config.backup)
+            try host.folder.add(inheritance.secrets)
+            try host.folder.store(inheritance.config.copy)
             if replaces {
                 try keepCA(of: lost, for: plan, sharing: shared, in: host.folder)
             } else {
@@ -181,47 +189,6 @@ enum ClusterRestoreCommand {
         )
     }
 
-    /// The settings and secrets of the new cluster; a copy gets nothing that leads to the original's backups.
-    private static func inheritance(from lost: LostCluster, replaces: Bool) throws(CommandError)
-        -> (ConfigRecord, BackupSecrets)
-    {
-        var config = lost.record.config
-        var secrets = BackupSecrets.empty
-        config.backup = .empty
-        config.inherited = .empty
-        let keys = try RecoveryKey.all(in: lost.heir.keys, from: "the recovery record").adding(
-            lost.contents.store.keys)
-        config.backup.key = keys[0].recipient
-        guard replaces else { return (config, secrets) }
-        secrets.keys = keys.text
-        config.backup.values = lost.record.config.backup.values
-        if lost.heir.timeline != lost.record.timeline {
-            config.ancestors = lost.heir.config.ancestors + [lost.heir.timeline.idText]
-            config.ancestors.removeAll { $0 == lost.record.timeline.idText }
-        }
-        if case .success(let bucket) = Result(catching: {
-            try ClusterSetting.bucket.parse(lost.place)
-        }) {
-            config.backup.values[.bucket] = bucket
-        }
-        guard let bucket = config.backup.values[.bucket]?.text else {
-            // The directory is not inherited, and `martlet status` warns of the missing archive.
-            config.backup.values[.continuous] = nil
-            return (config, secrets)
-        }
-        // After a restore from a directory, this shell may have no AWS settings.
-        if case .success(let access) = Result(catching: {
-            try ArchiveLocation.access(ProcessArguments.environment, for: bucket)
-        }),
-            let credentials = try BucketCredentials(access)
-        {
-            secrets.credentials = [credentials.text]
-            config.backup.credentials = BucketCredentials.id(of: credentials.text)
-            Console.printLine("The members will store this shell's access key for the bucket.")
-        }
-        return (config, secrets)
-    }
-
     private static func keepCA(
         of lost: LostCluster, for plan: MemberPlan, sharing hosts: [String], in folder: CAFolder
     ) throws(CommandError) {
@@ -230,41 +197,5 @@ enum ClusterRestoreCommand {
         record.generation += 1
         record.keep(from: lost.heir.ca, now: WallClock.secondsSince1970)
         try folder.found(record, as: plan.name, sharing: hosts)
-    }
-
-    private static func build(
-        _ store: inout StorePlan, from lost: LostCluster, with config: ConfigRecord,
-        _ flags: CommandFlags
-    )
-        throws(CommandError)
-    {
-        // No other restore, even of the same state at the same address, may get this cluster's ID.
-        store.salt = [.random(in: 0 ... .max)]
-        switch lost.state {
-        case .archived(let catalog, let target):
-            store.amend = config.write
-            try store.make(of: target, in: catalog, mayRaiseBump: !flags.isGiven("bump-revision"))
-        case .scheduled(let backup):
-            store.amend = { (connection) throws(StorageError) in
-                try config.write(on: connection)
-                // A snapshot in etcd's format has no timeline.
-                let meta = MetaTable(connection: connection)
-                try meta.set(.parentTimeline, to: Int64(bitPattern: backup.timeline ?? 0))
-                try meta.set(.parentRevision, to: backup.revision)
-            }
-            let highest =
-                lost.contents.scheduled.map(\.revision) + [
-                    lost.contents.encrypted?.highestRevision(around: backup.timeline ?? 0) ?? 0
-                ]
-            store.skip(
-                past: highest.max() ?? 0, from: backup.revision,
-                mayRaiseBump: !flags.isGiven("bump-revision"))
-            let file = try lost.contents.location.file(of: backup, beside: store.directory)
-            let snapshot = try SnapshotFile(
-                decrypting: file, as: backup.name, with: lost.contents.store.keys,
-                beside: store.directory)
-            try snapshot.checkIntegrity(isQuiet: false)
-            try store.make(of: snapshot)
-        }
     }
 }

@@ -1,6 +1,6 @@
 // LostCluster.swift: what the encrypted backups have of a cluster whose hosts are gone, and whether it still runs.
-// Belongs here: choosing the state and the recovery record, and the checks before a replacement. Never here: this host
-// (ClusterRestoreCommand.swift).
+// Belongs here: what the operator is told before the question, and the checks before a replacement. Never here:
+// choosing the state (ArchiveCatalog+Choice.swift), this host (ClusterRestoreCommand.swift).
 
 internal import Backup
 internal import Etcd
@@ -12,15 +12,11 @@ internal import Settings
 internal import Transport
 
 struct LostCluster {
-    enum State {
-        case archived(ArchiveCatalog, ArchiveTarget)
-        case scheduled(ScheduledBackup)
-    }
-
     /// The directory or bucket, without the name of a file or of the archive's folder.
     let place: String
     let contents: BackupSource.Contents
-    let state: State
+    let catalog: ArchiveCatalog
+    let state: ChosenState
     let record: RecoveryRecord
     /// The record of the last cluster that has come from the state's timeline; it has the newest key.
     let heir: RecoveryRecord
@@ -30,97 +26,44 @@ struct LostCluster {
     init(flags: CommandFlags, source: BackupSource) throws(CommandError) {
         let from = flags.text("from")
         let last = String(from.split(separator: "/").last ?? "")
-        let named = BackupName(last) == nil ? nil : last
-        let isInside = named != nil || "\(last)/" == ArchiveLocation.encryptedFolder
-        let parent = String(from.dropLast(last.count + (from.hasSuffix("/") ? 1 : 0)))
-        // A place may itself be called like the archive's folder, so a bucket's parent is only the second choice.
-        var text = named == nil ? from : parent.isEmpty ? "." : parent
-        var contents = try source.contents(of: text)
-        state = try Self.choose(in: contents, at: text, named: named, flags, source)
-        if isInside, named == nil, contents.store.location.utf8.count <= from.utf8.count + 1 {
-            text = parent.isEmpty ? "." : parent
-            contents = try source.contents(of: text)
+        let isFile = BackupName(last) != nil
+        let prefix = String(from.dropLast(last.count + (from.hasSuffix("/") ? 1 : 0)))
+        let parent = prefix.isEmpty ? "." : prefix
+        let listed = try source.contents(of: isFile ? parent : from)
+        guard var catalog = listed.encrypted, isFile || !listed.isPlainNewer else {
+            throw Self.refusal(of: listed, at: from)
         }
-        place = text
-        self.contents = contents
-        (record, heir) = try Self.records(
-            for: state, in: contents, isNamed: flags.isGiven("timeline"))
-    }
-
-    private static func choose(
-        in contents: BackupSource.Contents, at place: String, named: String?, _ flags: CommandFlags,
-        _ source: BackupSource
-    ) throws(CommandError) -> State {
-        let point = try HistoryPoint("to", of: flags)
-        let newestSecond = contents.scheduled.filter(\.isEncrypted).map(\.second).max() ?? 0
-        let hasNewerFile =
-            contents.encrypted == nil && contents.scheduled.contains { $0.second > newestSecond }
-        let hasNewerArchive =
-            contents.isPlainNewer
-            && (contents.encrypted != nil
-                || contents.plain?.chains.first?.latestSecond ?? 0 > newestSecond)
-        guard named != nil || !hasNewerFile && !hasNewerArchive else {
-            let older =
-                contents.encrypted == nil && newestSecond == 0
-                ? ""
-                : ". For an older, encrypted state, name its file or the folder \"encrypted\" in --from"
-            throw .refused(
-                "the newest backups in \(place) are not encrypted, and so lack the CA: see \"Restore a cluster\" in "
-                    + "Backup.md\(older)"
-            )
-        }
-        if named == nil, contents.encrypted != nil {
-            var catalog = try source.archive(in: contents, at: place)
+        if isFile {
+            guard let backup = catalog.ownBackups.first(where: { $0.name == last }) else {
+                throw .refused("\(from) is no encrypted backup: check its name")
+            }
+            state = catalog.namingOmissions(of: ChosenState(backup))
+        } else {
+            catalog = try source.catalog(in: listed, at: from)
             let timeline = try catalog.timeline(named: flags.text("timeline"))
-            return .archived(catalog, try catalog.resolve(point, on: timeline))
+            state = try catalog.choose(try HistoryPoint("to", of: flags), on: timeline)
         }
-        let encrypted = contents.scheduled.filter { $0.isEncrypted && $0.name == named ?? $0.name }
-        let timelines = Set(encrypted.compactMap(\.timeline?.idText)).sorted()
-        let wanted = flags.text("timeline")
-        let newest = encrypted.max { $0.second < $1.second }?.timeline
-        let candidates = encrypted.filter { backup in
-            guard wanted.isEmpty ? backup.timeline == newest : backup.timeline?.idText == wanted
-            else { return false }
-            return switch point?.kind {
-            case .revision(let revision): backup.revision <= revision
-            case .time(let second): backup.second <= second
-            case nil: true
-            }
-        }
-        guard
-            let backup = candidates.max(by: { ($0.revision, $0.second) < ($1.revision, $1.second) })
-        else {
-            throw .refused(
-                encrypted.isEmpty
-                    ? "\(flags.text("from")) has no encrypted backup: check the bucket and the prefix"
-                    : "no encrypted backup in \(place) matches --to and --timeline")
-        }
-        if timelines.count > 1, wanted.isEmpty {
-            let names = timelines.joined(separator: ", ")
-            Console.warn(
-                "martlet: using the newest of the timelines \(names); --timeline chooses another")
-        }
-        return .scheduled(backup)
+        // A place may itself be called like the archive's folder, so a bucket's parent is only the second choice.
+        let isFolder =
+            "\(last)/" == ArchiveLocation.encryptedFolder
+            && catalog.store.location.utf8.count <= from.utf8.count + 1
+        place = isFile || isFolder ? parent : from
+        contents = isFolder ? try source.contents(of: parent) : listed
+        self.catalog = catalog
+        (record, heir) = try catalog.records(for: state, isNamed: flags.isGiven("timeline"))
     }
 
-    /// The heir's record is used unless a timeline is named, because applications have the newest certificates.
-    private static func records(for state: State, in contents: BackupSource.Contents, isNamed: Bool)
-        throws(CommandError) -> (record: RecoveryRecord, heir: RecoveryRecord)
+    private static func refusal(of contents: BackupSource.Contents, at place: String)
+        -> CommandError
     {
-        let timeline =
-            switch state {
-            case .archived(_, let target): target.chain.name.timeline
-            case .scheduled(let backup): backup.timeline ?? 0
-            }
-        return try withArchiveErrors { () throws(ArchiveError) in
-            let heirs = try contents.store.recoveryRecords().filter {
-                $0.config.ancestors.contains(timeline.idText)
-            }
-            let newest = heirs.max { $0.config.ancestors.count < $1.config.ancestors.count }
-            if let newest, !isNamed { return (newest, newest) }
-            let own = try contents.store.recoveryRecord(of: timeline)
-            return (own, newest ?? own)
+        guard contents.plain != nil else {
+            return .refused("\(place) has no encrypted backup: check the bucket and the prefix")
         }
+        let older =
+            ". For an older, encrypted state, name its file or the folder \"encrypted\" in --from"
+        return .refused(
+            "the newest backups in \(place) are not encrypted, and so lack the CA: see \"Restore a cluster\" in "
+                + "Backup.md\(contents.encrypted == nil ? "" : older)")
     }
 
     /// The revision and the age of the state.
@@ -129,18 +72,42 @@ struct LostCluster {
             let seconds = Double(WallClock.secondsSince1970 - second)
             return "\(CivilTime.text(second)), \(Units.duration(seconds: max(2, seconds))) ago"
         }
-        switch state {
+        let text = "Restoring revision \(state.revision) of timeline \(state.timeline.idText)"
+        switch state.source {
         case .scheduled(let backup):
-            return
-                "Restoring revision \(backup.revision) from the scheduled backup of \(age(backup.second))."
-        case .archived(_, let target):
+            return "\(text) from the scheduled backup of \(age(backup.second))."
+        case .archive(let target):
             let chain = target.chain
-            let isNewest = target.revision == target.chain.end?.revision
+            let isNewest = target.revision == chain.end?.revision
             let last = chain.end.flatMap { $0.second > 0 ? $0.second : nil } ?? chain.latestSecond
             return
-                "Restoring revision \(target.revision) of timeline \(chain.name.timeline.idText). "
-                + "\(isNewest ? "Its" : "That is not the newest: the timeline's") last change was made at \(age(last))."
+                "\(text). \(isNewest ? "Its" : "That is not the newest: the timeline's") last change was made at "
+                + "\(age(last))."
         }
+    }
+
+    /// The names in certificates and the flags that a new member does not get back.
+    ///
+    /// - Parameter hosts: the names that its certificate will have in any case.
+    func losses(for member: Configuration, hosts: [String], replaces: Bool) -> [String] {
+        let kept = hosts + (replaces ? record.ca.sharedHosts : [])
+        let former =
+            record.peerURLs.compactMap(EndpointURL.init(valid:)).map(\.host) + record.ca.sharedHosts
+        let names = Set(former).subtracting(kept).sorted()
+        let unknown = record.flagNames.isEmpty ? "any --san" : "a --san of a single host"
+        let listed = names.isEmpty ? "" : "\(names.joined(separator: ", ")), and "
+        // The backup flags return as cluster settings.
+        let restored = member.givenFlags + ClusterSetting.allCases.map(\.flag)
+        let flags = record.flagNames.filter { !restored.contains($0) }.map { "--\($0)" }
+        var losses = [
+            "names in certificates: \(listed)\(unknown). Pass those that clients use with --san"
+        ]
+        if record.flagNames.isEmpty {
+            losses.append("flags, other than those for backups, compaction, limits and timeouts")
+        } else if !flags.isEmpty {
+            losses.append("flags: \(flags.joined(separator: ", "))")
+        }
+        return losses
     }
 
     // MARK: before a replacement

@@ -76,13 +76,8 @@ enum ExportCommand {
         }
         try options.rejectIfSet()
         guard isDirectory else {
-            let snapshot = try BackupSource(flags).snapshot(source, beside: target)
-            if snapshot.checksum != nil { try snapshot.checkIntegrity(isQuiet: false) }
-            guard snapshot.kind == .martlet else { return try copy(snapshot, to: target) }
-            let image = try MartletImage(snapshot.file)
-            try image.verify()
             return try export(
-                image.connection, from: source, to: OutputFile(target, disk: PosixDisk()))
+                try BackupSource(flags).snapshot(source, beside: target), from: source, to: target)
         }
         try withMember(in: source) { (connection) throws(CommandError) in
             try export(connection, from: source, to: OutputFile(target, disk: PosixDisk()))
@@ -92,18 +87,38 @@ enum ExportCommand {
     private static func export(
         archive source: String, at point: HistoryPoint, _ flags: CommandFlags, to path: String
     ) throws(CommandError) {
-        let output = try OutputFile(path, disk: PosixDisk())
-        var catalog = try BackupSource(flags).archive(source)
+        var catalog = try BackupSource(flags).catalog(source)
         let named = try catalog.timeline(named: flags.text("timeline"))
-        let target = try catalog.resolve(point, on: named)
-        Console.printLine("exporting \(point.explanation(revision: target.revision))")
-        for warning in target.warnings { Console.warn("martlet: \(warning)") }
+        let state = try catalog.choose(point, on: named)
+        Console.printLine("exporting \(point.explanation(revision: state.revision))")
+        state.printWarnings()
+        switch state.source {
+        case .archive(let target): try export(target, in: catalog, from: source, to: path)
+        case .scheduled(let backup):
+            try export(try catalog.snapshot(of: backup, beside: path), from: backup.path, to: path)
+        }
+        Console.printLine("for \"etcdutl snapshot restore\", \(RevisionBump.advice)")
+    }
+
+    private static func export(_ snapshot: SnapshotFile, from source: String, to target: String)
+        throws(CommandError)
+    {
+        if snapshot.checksum != nil { try snapshot.checkIntegrity(isQuiet: false) }
+        guard snapshot.kind == .martlet else { return try copy(snapshot, to: target) }
+        let image = try MartletImage(snapshot.file)
+        try image.verify()
+        try export(image.connection, from: source, to: OutputFile(target, disk: PosixDisk()))
+    }
+
+    private static func export(
+        _ target: ArchiveTarget, in catalog: ArchiveCatalog, from source: String, to path: String
+    ) throws(CommandError) {
+        let output = try OutputFile(path, disk: PosixDisk())
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: path)
         _ = try rebuild.run(to: target)
         let image = try rebuild.image()
         try image.verify()
         try export(image.connection, from: source, to: output)
-        Console.printLine("for \"etcdutl snapshot restore\", \(RevisionBump.advice)")
     }
 
     private static func exportV2(

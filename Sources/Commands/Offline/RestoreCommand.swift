@@ -4,9 +4,11 @@
 
 internal import Backup
 internal import Etcd
+internal import Formatting
 internal import Member
 internal import Offline
 internal import Settings
+internal import Storage
 
 /// `martlet snapshot restore FILE`, or `--from` an archive.
 enum RestoreCommand {
@@ -16,15 +18,15 @@ enum RestoreCommand {
         summary: """
             Creates the data directory of a new cluster. FILE is the output of "etcdctl snapshot save" (from
             Martlet or etcd 3.4 to 3.7) or "martlet snapshot save", or a scheduled backup, and may be gzipped.
-            With --from, it restores any point of a continuous backup instead. Restore one member and let the
-            others join it empty; or run the command for each member with the same FILE and --initial-cluster,
-            and with that member's --name and --initial-advertise-peer-urls. The source is verified before
-            anything is written.
+            With --from, it restores any point of a continuous backup instead, or without one a scheduled backup.
+            Restore one member and let the others join it empty; or run the command for each member with the same
+            FILE and --initial-cluster, and with that member's --name and --initial-advertise-peer-urls. The
+            source is verified before anything is written.
             """,
         fileCount: 0, takesMoreFiles: true,
         flags: [
             CommandFlag(
-                "from", default: "", help: "Directory or s3://BUCKET/PREFIX of a continuous backup."
+                "from", default: "", help: "Directory or s3://BUCKET/PREFIX with the backups."
             ),
             CommandFlag(
                 "to", default: "",
@@ -47,22 +49,34 @@ enum RestoreCommand {
         guard ArchiveCatalog.isArchive(source) else {
             return try restore(file: source, flags)
         }
-        try restore(flags) { () throws(CommandError) in try BackupSource(flags).archive(source) }
+        try restore(place: source, flags)
     }
 
-    private static func restore(
-        _ flags: CommandFlags, from open: () throws(CommandError) -> ArchiveCatalog
-    ) throws(CommandError) {
+    private static func restore(place: String, _ flags: CommandFlags) throws(CommandError) {
         var plan = try plan(flags)
         let point = try HistoryPoint("to", of: flags)
-        var catalog = try open()
+        var catalog = try BackupSource(flags).catalog(place)
         let named = try catalog.timeline(named: flags.text("timeline"))
-        let target = try catalog.resolve(point, on: named)
-        let pointText =
-            point?.explanation(revision: target.revision) ?? "revision \(target.revision)"
-        plan.output.printLine(
-            "restoring \(pointText) of timeline \(target.chain.name.timeline.idText)")
-        try plan.make(of: target, in: catalog, mayRaiseBump: !flags.isGiven("bump-revision"))
+        let state = try catalog.choose(point, on: named)
+        let pointText = point?.explanation(revision: state.revision) ?? "revision \(state.revision)"
+        plan.output.printLine("restoring \(pointText) of timeline \(state.timeline.idText)")
+        if case .scheduled(let backup) = state.source {
+            plan.output.printLine(
+                RowText.line(
+                    "from the scheduled backup \(backup.path) of \(CivilTime.text(backup.second))"))
+        }
+        state.printWarnings()
+        // The data does not depend on the record, which backups from flags or from older releases may lack.
+        if case .success(let settings) = Result(catching: {
+            try catalog.records(for: state, isNamed: named != nil).record.settings
+        }), !settings.values.isEmpty {
+            plan.salt = [settings.timeline, settings.generation]
+            plan.amend = { (connection) throws(StorageError) in
+                try ConfigRecord(storedOn: connection).inheriting(settings).write(on: connection)
+            }
+            plan.output.printLine("the backup settings stay paused until \"martlet backup resume\"")
+        }
+        try plan.make(of: state, in: catalog, mayRaiseBump: !flags.isGiven("bump-revision"))
     }
 
     /// Parses the flags, and rejects an occupied data directory before the source is read.
@@ -77,7 +91,7 @@ enum RestoreCommand {
         let plan = try plan(flags)
         try flags.refuse(
             ["to", "timeline"],
-            "needs the directory or bucket of a continuous backup, and \(file) is none")
+            "needs a backup directory or bucket, and \(file) is none")
         let member = try MemberDatabase.lock(file)
         defer { withExtendedLifetime(member) {} }
         let snapshot = try BackupSource(flags).snapshot(file, beside: plan.directory)

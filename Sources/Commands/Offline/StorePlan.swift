@@ -20,6 +20,8 @@ struct StorePlan {
     var output = OutputFormat.text
     /// Further numbers that become part of the cluster ID.
     var salt: [UInt64] = []
+    /// The restored state of a place, for the JSON output.
+    var point = JSON.null
     /// Changes the tables last.
     var amend: (Connection) throws(StorageError) -> Void = { _ in }
 }
@@ -48,7 +50,7 @@ extension StorePlan {
     }
 
     /// Raises the bump past the revisions that the clients of an earlier restore, with the same bump, have seen.
-    mutating func skip(past highest: Int64, from revision: Int64, mayRaiseBump: Bool) {
+    private mutating func skip(past highest: Int64, from revision: Int64, mayRaiseBump: Bool) {
         guard bump.amount > 0, highest - revision > bump.amount / 2 else { return }
         guard !mayRaiseBump else { return bump.amount += highest - revision }
         Console.warn(
@@ -56,13 +58,32 @@ extension StorePlan {
                 + "--bump-revision=\(bump.amount) may use numbers again")
     }
 
-    /// Builds the store from a point of an archive.
-    mutating func make(of target: ArchiveTarget, in catalog: ArchiveCatalog, mayRaiseBump: Bool)
+    /// Builds the store from a state of a place's backups.
+    mutating func make(of state: ChosenState, in catalog: ArchiveCatalog, mayRaiseBump: Bool)
         throws(CommandError)
     {
-        for warning in target.warnings { Console.warn("martlet: \(warning)") }
-        let highest = catalog.highestRevision(around: target.chain.name.timeline)
-        skip(past: highest, from: target.revision, mayRaiseBump: mayRaiseBump)
+        let highest = catalog.highestRevision(around: state.timeline)
+        skip(past: highest, from: state.revision, mayRaiseBump: mayRaiseBump)
+        point = JSON(state.fields)
+        switch state.source {
+        case .archive(let target): try make(of: target, in: catalog)
+        case .scheduled(let backup):
+            amend = { [amend] (connection) throws(StorageError) in
+                try amend(connection)
+                // A snapshot in etcd's format has no timeline.
+                let meta = MetaTable(connection: connection)
+                try meta.set(.parentTimeline, to: Int64(bitPattern: backup.timeline))
+                try meta.set(.parentRevision, to: backup.revision)
+            }
+            let snapshot = try catalog.snapshot(of: backup, beside: directory)
+            try snapshot.checkIntegrity(isQuiet: false)
+            try make(of: snapshot)
+        }
+    }
+
+    private mutating func make(of target: ArchiveTarget, in catalog: ArchiveCatalog)
+        throws(CommandError)
+    {
         let rebuild = try ArchiveRebuild(from: catalog.store, beside: directory)
         _ = try rebuild.run(to: target)
         // An archive's first states precede the cluster's record of it.
@@ -74,8 +95,7 @@ extension StorePlan {
         }
         try finish(
             try adopt(try rebuild.image()),
-            madeFrom: [rebuild.databaseHash, UInt64(target.revision)],
-            point: JSON(target.fields))
+            madeFrom: [rebuild.databaseHash, UInt64(target.revision)])
     }
 
     /// Builds the store from a snapshot file; the caller has already verified the checksum if required.
@@ -113,10 +133,8 @@ extension StorePlan {
     /// - Parameters:
     ///   - source: numbers that identify the content; they become part of the cluster ID.
     ///   - hasAllRevisions: whether no revision was lost, so that clients can resume from cached ones.
-    ///   - point: the restored point of an archive, for the JSON output.
     func finish(
-        _ builder: StoreBuilder, madeFrom source: [UInt64], hasAllRevisions: Bool = false,
-        point: JSON = .null
+        _ builder: StoreBuilder, madeFrom source: [UInt64], hasAllRevisions: Bool = false
     ) throws(CommandError) {
         let seededCluster = cluster.seeded(
             with: source + salt + [UInt64(bump.amount), bump.marksCompacted ? 1 : 0])

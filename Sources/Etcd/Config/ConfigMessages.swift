@@ -17,6 +17,10 @@ package struct ConfigRequest: FieldMessage, Hashable {
         package static let cancel = Action(rawValue: 3)
         /// Only members send this: their response to the proposal.
         package static let respond = Action(rawValue: 4)
+        /// Only members send this: their host's copy of the backup settings, after a restore.
+        package static let inherit = Action(rawValue: 5)
+
+        package var isInternal: Bool { self == .respond || self == .inherit }
     }
 
     package var action = Action.read
@@ -32,6 +36,8 @@ package struct ConfigRequest: FieldMessage, Hashable {
     package var flagBucket = ""
     /// If it is not empty, the request goes no further.
     package var refusal = ""
+    /// For `inherit`.
+    package var copy = SettingsCopy.empty
 
     package static var empty: Self { Self() }
 
@@ -43,6 +49,7 @@ package struct ConfigRequest: FieldMessage, Hashable {
         try fields.field(20, &isVerified)
         try fields.field(21, &flagBucket)
         try fields.field(22, &refusal)
+        try fields.field(23, &copy)
     }
 }
 

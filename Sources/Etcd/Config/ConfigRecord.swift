@@ -68,6 +68,30 @@ package struct BackupConfig: FieldMessage, Hashable {
     }
 }
 
+/// The backup settings of a `ConfigRecord`, as a host or a recovery record keeps them for after a restore.
+///
+/// Release 0.11.0 stored a `BackupConfig`, which reads as a copy with timeline 0.
+package struct SettingsCopy: FieldMessage, Hashable {
+    package var values: [SettingValue] = []
+    package var credentials = ""
+    package var key = ""
+    package var timeline: UInt64 = 0
+    package var generation: UInt64 = 0
+
+    package static var empty: Self { Self() }
+
+    package var hasKey: Bool { !key.isEmpty && key != BackupConfig.noKey }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &values)
+        try fields.field(2, &credentials)
+        try fields.field(3, &key)
+        try fields.field(4, &timeline)
+        try fields.field(5, &generation)
+    }
+}
+
 /// A change of the settings; some wait until every member has found that it can follow them.
 package struct ConfigChange: FieldMessage, Hashable {
     package struct Response: FieldMessage, Hashable {
@@ -128,11 +152,25 @@ package struct ConfigRecord: FieldMessage, Hashable {
     package var proposal = ConfigChange.empty
     /// The ID of the last committed change, by which a repeated request is recognized.
     package var lastChange: UInt64 = 0
+    /// In a rehearsal, the buckets and directories of the original, which no member's flags may make it write to.
+    package var originalPlaces: [String] = []
 
     package static var empty: Self { Self() }
 
     /// Whether no member may write plain backups.
     package var requiresKey: Bool { backup.hasKey || backup.key.isEmpty && inherited.hasKey }
+
+    /// The backup settings, whether they are in force or paused.
+    package var copy: SettingsCopy {
+        let source = backup.values.isEmpty ? inherited : backup
+        return .with {
+            $0.values = source.values
+            $0.credentials = source.credentials
+            $0.key = backup.key
+            $0.timeline = timeline
+            $0.generation = generation
+        }
+    }
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
     {
@@ -145,5 +183,6 @@ package struct ConfigRecord: FieldMessage, Hashable {
         try fields.field(7, &replaces)
         try fields.field(8, &proposal)
         try fields.field(9, &lastChange)
+        try fields.field(10, &originalPlaces)
     }
 }

@@ -35,6 +35,8 @@ package struct ArchiveRequest: FieldMessage, Hashable {
     package var chain = ""
     /// The time of the rollback, for `recordRollback`.
     package var rollbackSecond: Int64 = 0
+    /// The sender's time, for `requestBase`.
+    package var second: Int64 = 0
 
     package init(_ action: Action, location: String = "", chain: String = "") {
         self.action = action
@@ -50,6 +52,7 @@ package struct ArchiveRequest: FieldMessage, Hashable {
         try fields.field(3, &location)
         try fields.field(4, &chain)
         try fields.field(5, &rollbackSecond)
+        try fields.field(6, &second)
     }
 }
 
@@ -63,6 +66,8 @@ package struct ArchiveRecord: FieldMessage, Hashable {
     /// How many checks and bases operators have requested.
     package var checks: UInt64 = 0
     package var baseRequests: UInt64 = 0
+    /// The time of the last request for a base; 0 if there was none, or an older release has handled it.
+    package var requestSecond: Int64 = 0
     /// The log index of the last change to this record.
     package var index: UInt64 = 0
     /// When the archive was last found to have changes that the cluster lacks; 0 for never.
@@ -89,6 +94,7 @@ package struct ArchiveRecord: FieldMessage, Hashable {
         try fields.field(7, &rollbackSecond)
         try fields.field(8, &hasMemberChains)
         try fields.field(9, &lacksInheritedArchive)
+        try fields.field(10, &requestSecond)
     }
 }
 

@@ -3,13 +3,13 @@
 //
 //   backup.key      every recovery key, as a file of age identities
 //   bucket-ID       credentials: AWS variables, and the bucket's CAs; ID is the file's digest
-//   backup.config   the last `BackupConfig`, for commands on this host, and to keep encryption on after a restore
+//   backup.config   a `SettingsCopy`, for commands on this host, and for a restore to a time with older settings
 
 package import Backup
 package import Etcd
 internal import Machine
 package import Offline
-package import Settings
+internal import Settings
 internal import Storage
 
 extension CAFolder {
@@ -19,11 +19,11 @@ extension CAFolder {
         try bytes("backup.key").isEmpty ? [] : try RecoveryKey.all(inFile: "\(path)/backup.key")
     }
 
-    package func backupConfig() throws(CommandError) -> BackupConfig {
-        BackupConfig(valid: try bytes("backup.config")) ?? .empty
+    package func backupConfig() throws(CommandError) -> SettingsCopy {
+        SettingsCopy(valid: try bytes("backup.config")) ?? .empty
     }
 
-    package func store(_ config: BackupConfig) throws(CommandError) {
+    package func store(_ config: SettingsCopy) throws(CommandError) {
         if try config != backupConfig() { try write("backup.config", config.encoded()) }
     }
 
@@ -86,6 +86,7 @@ package struct BucketCredentials {
 
     private static let names = [
         "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_REGION", "AWS_ENDPOINT_URL",
+        S3Endpoint.styleSetting,
     ]
 }
 
@@ -93,17 +94,19 @@ extension BucketCredentials {
     /// One must fit into a request, and three into a peer's response.
     private static let bundleBytesMax = 300 << 10
 
-    /// Nil unless the access is by a key that does not expire.
-    package init?(_ access: BucketAccess) throws(CommandError) {
+    /// How this process reaches a bucket; nil unless that is by a key which does not expire.
+    package init?(ofShellFor place: String) throws(CommandError) {
+        let location = try refusingOnError { try BucketLocation(place) }
+        let access = try ArchiveLocation.access(ProcessArguments.environment, for: place)
         let key: AccessKey
         switch access.source {
         case .key(let found), .profileKey(let found): key = found
         default: return nil
         }
         guard key.sessionToken.isEmpty else { return nil }
-        let endpoint = access.endpoint
-        let isAmazon = endpoint.isVirtualHosted && endpoint.url.host.contains(".amazonaws.")
-        let values = [key.id, key.secret, access.region] + (isAmazon ? [] : ["\(endpoint.url)"])
+        let endpoint = access.endpoint.settings(for: location.bucket)
+        let values =
+            [key.id, key.secret, access.region] + (endpoint.map { [$0.url, $0.style] } ?? [])
         let cas =
             access.trustedCAFile.isEmpty
             ? [] : try InputFile.contents(of: access.trustedCAFile, bytesMax: Self.bundleBytesMax)

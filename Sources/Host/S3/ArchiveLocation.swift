@@ -46,10 +46,18 @@ package struct ArchiveLocation {
         bucket = opened
     }
 
-    package static func access(_ environment: [String: String], for subject: String)
+    static func access(_ environment: [String: String], for subject: String)
         throws(CommandError) -> BucketAccess
     {
         try refusingOnError { try BucketAccess(environment, for: subject, read: readText) }
+    }
+
+    /// One spelling for all names of a bucket's prefix, or of a directory that exists.
+    package static func canonical(_ place: String) -> String {
+        guard case .success(let bucket) = Result(catching: { try BucketLocation(place) }) else {
+            return Paths.resolved(place) ?? place
+        }
+        return bucket.description
     }
 
     private func store(_ root: String) -> any ArchiveStore {
@@ -62,15 +70,17 @@ package struct ArchiveLocation {
         text.split(separator: "/").last == Self.encryptedFolder.dropLast()
     }
 
-    /// Lists the plain archive, in its folder or at the location itself; nil if there is none with a complete base.
-    package func plainArchive(scheduled: [ScheduledBackup] = []) throws(CommandError)
-        -> ArchiveCatalog?
+    /// Lists the plain backups; their archive is in its folder, or at the location itself.
+    package func plainCatalog(scheduled: [ScheduledBackup]) throws(CommandError) -> ArchiveCatalog {
+        let nested = try catalog(of: store(Self.folder), scheduled: scheduled)
+        guard nested.isEmpty, !isEncryptedFolder else { return nested }
+        return try catalog(of: store(""), scheduled: scheduled)
+    }
+
+    package func catalog(of store: any ArchiveStore, scheduled: [ScheduledBackup])
+        throws(CommandError) -> ArchiveCatalog
     {
-        for root in [Self.folder] + (isEncryptedFolder ? [] : [""]) {
-            let catalog = try ArchiveCatalog(store(root), scheduled: scheduled)
-            if !catalog.chains.isEmpty { return catalog }
-        }
-        return nil
+        try ArchiveCatalog(store, scheduled: scheduled, open: file)
     }
 
     /// The store of the encrypted archive and of the recovery records, whether or not they exist.
@@ -97,13 +107,13 @@ package struct ArchiveLocation {
             ScheduledBackup(
                 path: store.location + name.text,
                 timeline: name.incarnation == 0
-                    ? nil : StoreTimeline.id(ofIncarnation: Int64(bitPattern: name.incarnation)),
+                    ? 0 : StoreTimeline.id(ofIncarnation: Int64(bitPattern: name.incarnation)),
                 revision: name.revision, second: (name.millisecondsSince1970 ?? 0) / 1000)
         }
     }
 
     /// Opens a scheduled backup, after downloading it from a bucket into a temporary file.
-    package func file(of backup: ScheduledBackup, beside sibling: String) throws(CommandError)
+    private func file(of backup: ScheduledBackup, beside sibling: String) throws(CommandError)
         -> InputFile
     {
         guard let bucket else { return try InputFile(backup.path) }

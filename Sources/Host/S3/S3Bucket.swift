@@ -60,7 +60,10 @@ package struct S3Bucket: Sendable {
     package func has(
         _ file: any DiskFile, as name: String, stopping: StopSignal
     ) throws(S3Error) -> Bool {
-        let size = try wrappingErrors(in: S3Error.file, file.size)
+        try has(name, size: try wrappingErrors(in: S3Error.file, file.size), stopping: stopping)
+    }
+
+    private func has(_ name: String, size: UInt64, stopping: StopSignal) throws(S3Error) -> Bool {
         do throws(S3Error) {
             let response = try sendRequestOnce("GET", name, range: 0..<1, stopping: stopping)
             return response.header("content-range")?.hasSuffix("/\(size)") == true
@@ -77,12 +80,26 @@ package struct S3Bucket: Sendable {
         guard size > partBytes else {
             return try put(try read(file, 0..<size), as: name, stopping: stopping)
         }
+        try upload(size, as: name, stopping) { (range) throws(S3Error) in try read(file, range) }
+    }
+
+    /// Stores an object with a multipart upload, however small it is.
+    package func putInParts(_ bytes: [UInt8], as name: String, stopping: StopSignal) throws(S3Error)
+    {
+        try upload(bytes.count, as: name, stopping) { Array(bytes[$0]) }
+    }
+
+    private typealias PartReader = (Range<Int>) throws(S3Error) -> [UInt8]
+
+    private func upload(_ size: Int, as name: String, _ stopping: StopSignal, _ read: PartReader)
+        throws(S3Error)
+    {
         let initiation = try sendRequest("POST", name, [("uploads", "")], stopping: stopping)
         guard let upload = Self.element("UploadId", of: initiation.body) else {
             throw .refused(S3Refusal(initiation, lacking: "UploadId"))
         }
         do throws(S3Error) {
-            try copyParts(of: file, size, as: name, upload: upload, stopping)
+            try copyParts(size, as: name, upload: upload, stopping, read)
         } catch {
             do throws(S3Error) {
                 // Abort the multipart upload, because its stored parts would be billed.
@@ -96,14 +113,14 @@ package struct S3Bucket: Sendable {
     }
 
     private func copyParts(
-        of file: any DiskFile, _ size: Int, as name: String, upload: String, _ stopping: StopSignal
+        _ size: Int, as name: String, upload: String, _ stopping: StopSignal, _ read: PartReader
     ) throws(S3Error) {
         let partBytes = max(partBytes, size / Self.partsMax + 1)
         var list = "<CompleteMultipartUpload>"
         var due = MonotonicClock.nanoseconds
         for (index, start) in stride(from: 0, to: size, by: partBytes).enumerated() {
             guard stopping.pause(until: due) else { throw .stopped }
-            let bytes = try read(file, start..<min(start + partBytes, size))
+            let bytes = try read(start..<min(start + partBytes, size))
             let query = [("partNumber", "\(index + 1)"), ("uploadId", upload)]
             let response = try sendRequest("PUT", name, query, body: bytes, stopping: stopping)
             guard let tag = response.header("etag") else {
@@ -121,7 +138,7 @@ package struct S3Bucket: Sendable {
                 expecting: "CompleteMultipartUploadResult", stopping: stopping)
         } catch .refused(let refusal) where refusal.status == 404 {
             // An earlier attempt may have completed the upload, and its response was lost.
-            if try has(file, as: name, stopping: stopping) { return }
+            if try has(name, size: UInt64(size), stopping: stopping) { return }
             throw .refused(refusal)
         }
     }

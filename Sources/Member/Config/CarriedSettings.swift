@@ -10,7 +10,7 @@ package struct CarriedSettings: FieldMessage {
 
     private var config = ConfigRecord.empty
     /// Whether the cluster had an archive.
-    private var hadArchive = false
+    package private(set) var hadArchive = false
 
     package static var empty: Self { Self() }
 

@@ -10,6 +10,7 @@ extension ConfigRecord {
     /// Applies a request; returns why it is refused, in which case the record is unchanged.
     package mutating func apply(_ request: ConfigRequest, members: [UInt64]) -> String? {
         let change = request.change
+        if request.action == .inherit { self = inheriting(request.copy) }
         guard request.action != .read, change.id != lastChange else { return nil }
         switch request.action {
         case .propose: return propose(change, isVerified: request.isVerified)
@@ -90,9 +91,43 @@ extension ConfigRecord {
         inherited.credentials = ""
     }
 
+    /// The record of a restored cluster, with the settings of a copy as its paused ones if those are newer.
+    package func inheriting(_ copy: SettingsCopy) -> ConfigRecord {
+        let source = copy.timeline.idText
+        let isNewer =
+            if copy.timeline == 0 {
+                inherited.values.isEmpty
+            } else if ancestors.contains(source) {
+                ancestors.last == source && copy.generation > generation
+            } else {
+                copy.timeline != timeline
+            }
+        guard isNewer, backup.values.isEmpty, !copy.values.isEmpty else { return self }
+        var record = self
+        record.inherited.values = copy.values
+        record.inherited.credentials = copy.credentials
+        // The cluster that the copy is of is replaced too, once the backups are resumed.
+        if copy.timeline != 0, !ancestors.contains(source) {
+            record.ancestors = ancestors.suffix(Self.ancestorsMax - 1)
+            record.ancestors.insert(source, at: max(0, record.ancestors.count - 1))
+        }
+        // A command that has read the older settings must start over.
+        record.generation = max(generation, copy.generation) + 1
+        record.proposal = .empty
+        return record
+    }
+
+    /// The record of the same cluster under a new timeline, as after a standby has copied its source again.
+    func continued(by successor: UInt64) -> ConfigRecord {
+        var record = self
+        record.timeline = successor
+        record.ancestors = (ancestors + [timeline.idText]).suffix(Self.ancestorsMax)
+        return record
+    }
+
     /// The record as a cluster with another history must see it: its backups would go to the original's place.
     package func inheritedBy(_ successor: UInt64) -> ConfigRecord {
-        var record = self
+        var record = successor == timeline || timeline == 0 ? self : continued(by: successor)
         record.timeline = successor
         record.proposal = .empty
         #if SIMULATION
@@ -106,9 +141,6 @@ extension ConfigRecord {
         #if SIMULATION
             if ConfigBug.restoreEndsEncryption.isPlanted { record.inherited.key = "" }
         #endif
-        if successor != timeline, timeline != 0 {
-            record.ancestors = (ancestors + [timeline.idText]).suffix(Self.ancestorsMax)
-        }
         record.backup = .empty
         record.replaces = []
         return record

@@ -34,7 +34,7 @@ package enum ControlRequest: Sendable {
         switch self {
         case .format: .format
         case .quota: .quota
-        case .config(let request): request.action == .respond ? nil : .config
+        case .config(let request): request.action.isInternal ? nil : .config
         case .ca: nil
         case .archive(let request): request.action.isInternal ? nil : .archive
         case .standby(let request): request.action.isInternal ? nil : .standby

@@ -185,9 +185,16 @@ extension Executor {
 
     /// Starts a timeline that branches from the present one at the current revision.
     func beginTimeline() throws(StorageError) {
-        guard let parent = try StoreTimeline(storedOn: keys.reader.connection) else { return }
-        try parent.recordAsParent(at: keys.revision, on: keys.reader.connection)
-        try meta.set(.timelineSeed, to: randomID())
+        let connection = keys.reader.connection
+        guard let parent = try StoreTimeline(storedOn: connection) else { return }
+        let config = try ConfigRecord(storedOn: connection)
+        let seed = randomID()
+        try parent.recordAsParent(at: keys.revision, on: connection)
+        try meta.set(.timelineSeed, to: seed)
+        // Nothing was restored or cloned, so the backup settings stay in force.
+        if config.generation > 0 {
+            try config.continued(by: StoreTimeline.id(ofIncarnation: seed)).write(on: connection)
+        }
         standby.timelineIndex = batch.logIndex.rawValue
     }
 }

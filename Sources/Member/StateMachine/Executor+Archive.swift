@@ -38,7 +38,9 @@ extension Executor {
         case .recordRollback:
             record.rollbackSecond = max(record.rollbackSecond, request.rollbackSecond)
         case .check: record.checks += 1
-        case .requestBase: record.baseRequests += 1
+        case .requestBase:
+            record.baseRequests += 1
+            record.requestSecond = request.second
         case .disable:
             record.location = ""
             record.chain = ""

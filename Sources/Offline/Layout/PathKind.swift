@@ -38,7 +38,7 @@ package enum PathKind: Equatable {
     var isFile: Bool { if case .file = self { true } else { false } }
 }
 
-enum Paths {
+package enum Paths {
     static func exists(_ path: String) throws(DiskError) -> Bool { try PathKind(path) != .missing }
 
     static func isLink(_ path: String) -> Bool {
@@ -52,7 +52,7 @@ enum Paths {
     }
 
     /// Resolves symbolic links; nil if the path does not exist.
-    static func resolved(_ path: String) -> String? {
+    package static func resolved(_ path: String) -> String? {
         guard let real = realpath(path, nil) else { return nil }
         defer { free(real) }
         return String(cString: real)

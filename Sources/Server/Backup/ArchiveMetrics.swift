@@ -14,6 +14,8 @@ final class ArchiveMetrics: Sendable {
     let writtenBytes: Counter
     let failures: Counter
     let gaps: Counter
+    /// Also covers scheduled backups, whose own metrics exist only with a backup directory.
+    let inactive: Gauge
     let monitor: Mutex<ArchiveMonitor>
 
     init(_ registry: inout MetricRegistry, member: MemberID) {
@@ -29,6 +31,10 @@ final class ArchiveMetrics: Sendable {
             "martlet_archive_gaps_total",
             "Gaps in the archive: a chain was missing, had another writer, or could not be continued."
         )
+        inactive = registry.gauge(
+            "martlet_backup_inactive",
+            "1 if configured backups are paused after a restore, stopped in a replaced cluster, or blocked here."
+        )
         let lag = registry.gauge(
             "martlet_archive_lag_seconds",
             "Time since the archive was last known to have all committed changes; 0 without an archive."
@@ -38,7 +44,7 @@ final class ArchiveMetrics: Sendable {
             "Recovery point objective of the archive's writer; 0 if none is known.")
         let conflict = registry.gauge(
             "martlet_archive_conflict",
-            "1 if another cluster or a copy has written to the archive, so that a restore needs --timeline."
+            "1 if another cluster or a copy has written to the archive, so that a restore may need --timeline."
         )
         // Computed at scrape time, so that the lag keeps growing while the archive thread is blocked on a hung disk.
         lag.bind { [weak self] in Double(self?.progress?.lagMilliseconds ?? 0) / 1000 }

@@ -70,8 +70,7 @@ final class ArchiveThread: @unchecked Sendable {
             holdLog(nil)
             return
         }
-        let files = backups.archive(of: plan, in: bucket, stopping: aborting)
-        let archive = plan.keys.isEmpty ? files : EncryptedArchive(files, keys: plan.keys)
+        let archive = backups.archive(of: plan, in: bucket, stopping: aborting)
         var settings = ArchiverSettings(
             rpoMilliseconds: UInt64(backup.rpo.milliseconds),
             retentionSeconds: backup.retention.components.seconds,

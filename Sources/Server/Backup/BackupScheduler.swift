@@ -24,6 +24,11 @@ final class BackupScheduler: @unchecked Sendable {
     private let isDesignatedWriter: @Sendable () -> Bool
     private let mayBeStale: @Sendable () -> Bool
     private let gapStart: @Sendable () -> Int64
+    private let operatorRequests: @Sendable () -> UInt64
+    /// The last value of `operatorRequests` for which a backup was made due.
+    private var requestsSeen: UInt64
+    /// The first backup that was made for the latest request, until the bucket has it.
+    private var requestedBackup: (requests: UInt64, name: BackupName)?
     private let uploader: BackupUploader?
     private let worker = Worker("backup schedule")
     /// When the next backup is due, on the monotonic clock, because the wall clock can jump.
@@ -65,6 +70,7 @@ final class BackupScheduler: @unchecked Sendable {
     ///   - uploader: uploads the backups to a bucket; nil for no upload.
     ///   - mayBeStale: whether this member is cut off from the leader, or cannot apply its entries.
     ///   - gapStart: the revision at which a standby last replaced its data; 0 if it never did.
+    ///   - operatorRequests: how often `martlet backup now` has asked for a backup.
     ///   - isDesignatedWriter: whether this member should make the next backup.
     init(
         settings: BackupSettings, key: RecoveryKey? = nil, identity: Identity, pages: PageStore,
@@ -72,6 +78,7 @@ final class BackupScheduler: @unchecked Sendable {
         disk: any Disk = PosixDisk(), uploader: BackupUploader? = nil, metrics: BackupMetrics,
         logger: Logger, mayBeStale: @escaping @Sendable () -> Bool = { false },
         gapStart: @escaping @Sendable () -> Int64 = { 0 },
+        operatorRequests: @escaping @Sendable () -> UInt64 = { 0 },
         isDesignatedWriter: @escaping @Sendable () -> Bool
     ) {
         self.settings = settings
@@ -84,6 +91,8 @@ final class BackupScheduler: @unchecked Sendable {
         self.logger = logger
         self.mayBeStale = mayBeStale
         self.gapStart = gapStart
+        self.operatorRequests = operatorRequests
+        requestsSeen = operatorRequests()
         self.isDesignatedWriter = isDesignatedWriter
     }
 
@@ -145,6 +154,20 @@ final class BackupScheduler: @unchecked Sendable {
         if name == nil, !hasFailed { due = 0 }
     }
 
+    private func serveOperator() {
+        if let (requests, name) = requestedBackup, uploader?.hasUploaded(name) != false {
+            metrics.servedRequests.set(Int64(clamping: requests))
+        }
+        let requests = operatorRequests()
+        if requests > exchange(&requestsSeen, with: requests) { due = 0 }
+    }
+
+    private func note(made name: BackupName) {
+        metrics.lastSeconds.set(WallTime.now().millisecondsSince1970 / 1000)
+        uploader?.note(name)
+        if requestedBackup?.requests != requestsSeen { requestedBackup = (requestsSeen, name) }
+    }
+
     private func note(_ reader: SnapshotReader) {
         monitor.lock()
         defer { monitor.unlock() }
@@ -177,6 +200,7 @@ final class BackupScheduler: @unchecked Sendable {
         guard isWriter else { return uploadIfCutOff() }
         if let name = pendingUpload.take() { uploader?.note(name) }
         serveRequest()
+        serveOperator()
         guard MonotonicClock.nanoseconds >= due else { return }
         // Repeated backups of a stale state would displace newer data, but a survivor's last writes are worth one.
         if mayBeStale(), let name = writer.coveringBackup {
@@ -227,10 +251,9 @@ final class BackupScheduler: @unchecked Sendable {
             try writer.prepare()
             // Remove surplus backups first, in case `keep` was lowered: the new backup may need their space.
             removeOld(created: nil)
-            let report = try writer.write(onProgress: note)
+            let report = try writer.write(onProgress: note(_:))
             let milliseconds = (MonotonicClock.nanoseconds - began) / 1_000_000
             metrics.successes.increment()
-            metrics.lastSeconds.set(WallTime.now().millisecondsSince1970 / 1000)
             metrics.lastBytes.set(Int64(report.byteCount))
             metrics.lastMilliseconds.set(Int64(milliseconds))
             logger.info(
@@ -241,11 +264,10 @@ final class BackupScheduler: @unchecked Sendable {
                     "milliseconds": "\(milliseconds)",
                 ])
             removeOld(created: report.name)
-            uploader?.note(report.name)
+            note(made: report.name)
             return true
         } catch .alreadyMade(let name) {
-            metrics.lastSeconds.set(WallTime.now().millisecondsSince1970 / 1000)
-            uploader?.note(name)
+            note(made: name)
             return true
         } catch {
             if !wasAborted { report(error) }

@@ -19,6 +19,7 @@ final class BackupUploader: Sendable {
     private let metrics: BackupMetrics
     private let logger: Logger
     private let newest = Mutex<BackupName?>(nil)
+    private let uploaded = Mutex<BackupName?>(nil)
     private let worker = Worker("backup upload")
 
     /// The delay before the first retry, which doubles with each further failure.
@@ -38,6 +39,11 @@ final class BackupUploader: Sendable {
     func note(_ name: BackupName) {
         newest.withLock { $0 = name }
         worker.wake()
+    }
+
+    /// Whether the bucket has a backup, or a later one.
+    func hasUploaded(_ name: BackupName) -> Bool {
+        uploaded.withLock { $0.map { name <= $0 } == true }
     }
 
     func start() {
@@ -81,6 +87,7 @@ final class BackupUploader: Sendable {
                         "milliseconds": "\((MonotonicClock.nanoseconds - began) / 1_000_000)",
                     ])
             }
+            uploaded.withLock { $0 = name }
             metrics.uploadedSeconds.set((name.millisecondsSince1970 ?? 0) / 1000)
             return true
         } catch {

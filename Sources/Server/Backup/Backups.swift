@@ -23,11 +23,19 @@ final class Backups: @unchecked Sendable {
         /// The first one encrypts; none for plain backups.
         var keys: [RecoveryKey] = []
         /// The parts of the record from which the plan was made.
-        fileprivate let source: [BackupConfig]
+        fileprivate let source: ConfigRecord
 
         init(_ record: ConfigRecord, settings: BackupSettings) {
             self.settings = settings
-            source = [record.backup, record.inherited]
+            source = Self.source(in: record)
+        }
+
+        fileprivate static func source(in record: ConfigRecord) -> ConfigRecord {
+            .with {
+                $0.backup = record.backup
+                $0.inherited = record.inherited
+                $0.originalPlaces = record.originalPlaces
+            }
         }
     }
 
@@ -35,8 +43,8 @@ final class Backups: @unchecked Sendable {
         /// Nil while backups are suspended.
         let plan: Plan?
         let archive: ArchiveThread
-        var scheduler: BackupScheduler?
-        var recovery: RecoveryThread?
+        let scheduler: BackupScheduler?
+        let recovery: RecoveryThread?
     }
 
     let identity: Identity
@@ -106,30 +114,37 @@ final class Backups: @unchecked Sendable {
         stopSchedule()
         running.withLock { $0?.archive }?.stop()
         for warning in bucket?.warnings ?? [] { logger.warning("\(warning)") }
-        let isWriter = writerCheck(for: plan)
-        var next = Running(
+        let isDesignated = writerCheck(for: plan)
+        let recovery = plan.flatMap {
+            RecoveryThread(
+                backups: self, plan: $0, bucket: bucket, isDesignatedWriter: isDesignated)
+        }
+        let isPermitted: @Sendable () -> Bool = { recovery?.permitsBackups != false }
+        let isWriter: @Sendable () -> Bool = { isDesignated() && isPermitted() }
+        let next = Running(
             plan: plan,
             archive: ArchiveThread(
-                backups: self, plan: plan, bucket: bucket, isDesignatedWriter: isWriter))
-        if let plan {
-            next.scheduler = makeScheduler(plan, bucket, isWriter)
-            next.recovery = RecoveryThread(
-                backups: self, plan: plan, bucket: bucket, isDesignatedWriter: isWriter)
-        }
-        running.withLock { [next] in $0 = next }
+                backups: self, plan: plan, bucket: bucket, isDesignatedWriter: isWriter),
+            scheduler: plan.flatMap { makeScheduler($0, bucket, isWriter, isPermitted) },
+            recovery: recovery)
+        running.withLock { $0 = next }
         if isStarted { start() }
     }
 
     func start() {
         isStarted = true
         let parts = running.withLock { $0 }
+        parts?.recovery?.start()
         parts?.scheduler?.start()
         parts?.archive.startIfNeeded(records.current?.archive ?? .empty)
-        parts?.recovery?.start()
     }
 
     /// Any thread may call this after `start`.
-    func follow(_ record: ArchiveRecord) { running.withLock { $0?.archive }?.startIfNeeded(record) }
+    func follow(_ record: ArchiveRecord) {
+        let parts = running.withLock { $0 }
+        parts?.archive.startIfNeeded(record)
+        parts?.recovery?.wake()
+    }
 
     func stopSchedule() {
         let parts = running.withLock { $0 }
@@ -150,18 +165,17 @@ final class Backups: @unchecked Sendable {
             else { return false }
             // A plan that the database has outdated, as a plain one after a catch-up, must not write once more.
             guard let plan else { return true }
-            return records.current.map { [$0.config.backup, $0.config.inherited] } == plan.source
+            return records.current.map { Plan.source(in: $0.config) } == plan.source
         }
     }
 
     private func makeScheduler(
-        _ plan: Plan, _ bucket: S3Bucket?, _ isWriter: @escaping @Sendable () -> Bool
-    )
-        -> BackupScheduler?
-    {
-        guard let backupMetrics = metrics.backup else { return nil }
+        _ plan: Plan, _ bucket: S3Bucket?, _ isWriter: @escaping @Sendable () -> Bool,
+        _ isPermitted: @escaping @Sendable () -> Bool
+    ) -> BackupScheduler? {
         let status = inbox.status
         let directory = plan.settings.directory
+        guard let backupMetrics = metrics.backup, !directory.isEmpty else { return nil }
         return BackupScheduler(
             settings: plan.settings, key: plan.keys.first, identity: identity, pages: store.pages,
             dataDirectory: configuration.dataDirectory, disk: disk,
@@ -169,45 +183,33 @@ final class Backups: @unchecked Sendable {
                 BackupUploader(to: $0, from: directory, metrics: backupMetrics, logger: logger)
             },
             metrics: backupMetrics, logger: logger,
-            mayBeStale: { status.raft.leader == nil || status.appends.isStalled },
+            mayBeStale: {
+                (status.raft.leader == nil || status.appends.isStalled) && isPermitted()
+            },
             gapStart: { [standby = metrics.standby] in standby.report.record.gapStart },
+            operatorRequests: { [records] in
+                plan.settings.isContinuous ? 0 : records.current?.archive.baseRequests ?? 0
+            },
             isDesignatedWriter: { status.published.access != .incomplete && isWriter() })
     }
 
     /// The archive's folder in the bucket or, without one, in the backup directory.
     func archive(of plan: Plan, in bucket: S3Bucket?, stopping: StopSignal) -> any ArchiveStore {
         let folder = plan.keys.isEmpty ? ArchiveLocation.folder : ArchiveLocation.encryptedFolder
-        guard var bucket else {
+        let files: any ArchiveStore
+        if var bucket {
+            bucket.failsFast = true
+            files = S3Archive(bucket, root: folder, stopping: stopping)
+        } else {
             let directory = plan.settings.directory
             let data = configuration.dataDirectory
-            return DirectoryArchive(
+            files = DirectoryArchive(
                 "\(directory)/\(folder)", disk: disk, writer: identity.member.rawValue
             ) {
                 PosixDisk().sharesSpace(directory, with: data)
                     ? BackupWriter.storeReserveBytes : BackupWriter.reserveBytes
             }
         }
-        bucket.failsFast = true
-        return S3Archive(bucket, root: folder, stopping: stopping)
-    }
-
-    /// Makes the requests that backups to a bucket need, with an object of its own; returns why one has failed.
-    func probe(_ settings: BackupSettings, isEncrypted: Bool, stopping: StopSignal) -> String? {
-        do {
-            guard var bucket = try settings.openBucket(partBytes: 0) else { return nil }
-            bucket.failsFast = true
-            let place = S3Archive(bucket, root: "", stopping: stopping)
-            let name = "martlet-probe-\(identity.member.idText)"
-            try place.write(name, [0])
-            // A policy may rightly forbid deletions, and the object is then overwritten by the next probe.
-            defer { _ = Result { try place.remove(name) } }
-            guard settings.isContinuous || isEncrypted else { return nil }
-            _ = try place.read(name)
-            let folder = isEncrypted ? ArchiveLocation.encryptedFolder : ArchiveLocation.folder
-            _ = try place.list(folder, after: "", before: nil)
-            return nil
-        } catch {
-            return "\(error)"
-        }
+        return plan.keys.isEmpty ? files : EncryptedArchive(files, keys: plan.keys)
     }
 }

@@ -1,5 +1,6 @@
-// RecoveryThread.swift: keeps the recovery record beside the encrypted backups, and looks there for a successor.
-// Belongs here: when it is written, and what goes into it. Never here: its format (EncryptedArchive.swift).
+// RecoveryThread.swift: keeps the recovery record beside the backups, and looks there for a successor.
+// Belongs here: when it is written, what goes into it, and stopping the backups of a replaced cluster. Never here: its
+// format (RecoveryRecord.swift).
 
 internal import Backup
 internal import Etcd
@@ -15,143 +16,205 @@ internal import Transport
 final class RecoveryThread: @unchecked Sendable {
     // @unchecked Sendable: `places` belongs to the thread.
     struct State: Equatable {
-        /// Why the record could not be written.
+        /// Why the encrypted record could not be written.
         var failure = ""
         /// The timeline of a cluster that has replaced this one, or 0.
         var successor: UInt64 = 0
-        /// False once this member, as the writer, has stored the record with its present key.
+        /// Whether this member has yet to store an encrypted record with its present key, as the writer.
         var isPending = false
         /// The generation of the CA's record in the last one that this member has stored as the writer.
         var caGeneration: UInt64 = 0
     }
 
-    private let places: [EncryptedArchive]
-    private let content: @Sendable () -> RecoveryRecord?
+    /// What decides whether a cluster that may have been replaced writes backups.
+    private struct Gate {
+        /// Backups wait until then for the first search for a successor.
+        var heldUntil: Tick
+        /// The value of `ArchiveRecord.baseRequests` before a successor was found.
+        var baseRequests: UInt64
+    }
+
+    private let places: [any ArchiveStore]
+    private let isEncrypted: Bool
+    private let configuration: Configuration
+    private let records: ClusterRecords
+    private let ca: CAKeeper?
     private let isDesignatedWriter: @Sendable () -> Bool
-    private let status: SharedStatus
     private let logger: Logger
     private let worker = Worker("recovery record")
     private let stateChanged: @Sendable () -> Void
-    private let found = Mutex(State(isPending: true))
+    private let found: Mutex<State>
+    private let gate: Mutex<Gate>
+    private var hasFailed = false
 
     private static let pollMilliseconds: UInt64 = 1000
     private static let checkMilliseconds: UInt64 = 30_000
     private static let retryMilliseconds: UInt64 = 5000
 
-    /// Nil unless the member writes encrypted backups.
+    /// Nil if the member writes no backups.
     init?(
         backups: Backups, plan: Backups.Plan, bucket: S3Bucket?,
         isDesignatedWriter: @escaping @Sendable () -> Bool
     ) {
         let buckets: [S3Bucket?] =
             (bucket == nil ? [] : [bucket]) + (plan.settings.directory.isEmpty ? [] : [nil])
-        guard !plan.keys.isEmpty, !buckets.isEmpty else { return nil }
+        guard !buckets.isEmpty else { return nil }
         places = buckets.map { [stopping = worker.stopping] in
-            EncryptedArchive(backups.archive(of: plan, in: $0, stopping: stopping), keys: plan.keys)
+            backups.archive(of: plan, in: $0, stopping: stopping)
         }
-        self.isDesignatedWriter = isDesignatedWriter
-        status = backups.inbox.status
-        logger = backups.logger
-        stateChanged = backups.recoveryChanged
+        isEncrypted = !plan.keys.isEmpty
         var effective = backups.configuration
         effective.backup = plan.settings
-        content = { [records = backups.records, ca = backups.ca, effective] in
-            records.current.flatMap { Self.record($0, effective, ca: ca?.view.withLock { $0 }) }
-        }
+        configuration = effective
+        records = backups.records
+        ca = backups.ca
+        self.isDesignatedWriter = isDesignatedWriter
+        logger = backups.logger
+        stateChanged = backups.recoveryChanged
+        found = Mutex(State(isPending: isEncrypted))
+        gate = Mutex(
+            Gate(
+                heldUntil: Tick(milliseconds: .max),
+                baseRequests: backups.records.current?.archive.baseRequests ?? 0))
     }
 
     var state: State { found.withLock { $0 } }
 
-    /// Nil while a part is missing, so that a complete record is never replaced by less.
-    private static func record(
-        _ state: ClusterRecords.State, _ configuration: Configuration, ca: CAKeeper.View?
-    )
-        -> RecoveryRecord?
-    {
-        guard state.config.timeline != 0,
-            ca.map({
-                !$0.keys.isEmpty
-                    && PrivateKey.all(pem: $0.keys).count == $0.record.authorities.count
-            }) != false
-        else { return nil }
-        return .with { record in
-            record.timeline = state.config.timeline
-            record.config = state.config
-            record.config.proposal = .empty
-            for setting in configuration.givenSettings where setting.isOfBackups {
-                record.config.backup.values[setting] = setting.value(in: configuration)
-            }
-            record.ca = ca?.record.withoutTokens ?? .empty
-            record.caKeys = ca?.keys ?? ""
-            record.flags = configuration.inheritedSettings
-            record.peerURLs = state.members.flatMap(\.peerURLs)
-        }
+    /// False for a replaced cluster, until an operator asks it for a backup; any thread may call this.
+    var permitsBackups: Bool {
+        let gate = gate.withLock { $0 }
+        #if SIMULATION
+            if RestoreBug.replacedPreferred.isPlanted { return true }
+        #endif
+        guard MonotonicClock.now >= gate.heldUntil else { return false }
+        return state.successor == 0
+            || records.current?.archive.baseRequests ?? 0 > gate.baseRequests
     }
 
     func start() {
+        let limit = MonotonicClock.now.advanced(milliseconds: Self.retryMilliseconds)
+        gate.withLock {
+            $0.heldUntil = records.current.map(hasRecord) == true ? limit : MonotonicClock.now
+        }
         worker.start { [self] in
             var last: (record: RecoveryRecord?, due: Tick) = (nil, MonotonicClock.now)
+            var isIdle = false
             repeat {
+                let current = records.current
+                isIdle = current.map(hasRecord) != true
+                guard let current, !isIdle else { continue }
                 let before = state
-                defer { if state != before { stateChanged() } }
-                // A member of the old cluster that comes back alone must find the successor too.
-                let writes = isDesignatedWriter()
-                guard writes || status.raft.leader == nil else {
-                    found.withLock { $0 = State(isPending: true) }
-                    last.record = nil
-                    continue
+                let record = isDesignatedWriter() ? content(of: current) : nil
+                if record == nil { last.record = nil }
+                if record != last.record || MonotonicClock.now >= last.due {
+                    // A bucket that only accepts uploads would fail each retry for a plain record.
+                    let isDone = visitPlaces(current, record) || !isEncrypted
+                    let pause = isDone ? Self.checkMilliseconds : Self.retryMilliseconds
+                    last = (record, MonotonicClock.now.advanced(milliseconds: pause))
+                } else if record == nil {
+                    noteWrite(of: nil, failure: nil)
                 }
-                guard let record = content(),
-                    writes && record != last.record || MonotonicClock.now >= last.due
-                else { continue }
-                let pause =
-                    visitPlaces(record, writes: writes)
-                    ? Self.checkMilliseconds : Self.retryMilliseconds
-                last = (writes ? record : nil, MonotonicClock.now.advanced(milliseconds: pause))
-            } while worker.wait(milliseconds: Self.pollMilliseconds)
+                if state != before { stateChanged() }
+            } while worker.wait(milliseconds: isIdle ? .max : Self.pollMilliseconds)
         }
     }
+
+    /// Any thread may call this when the cluster's records have changed.
+    func wake() { worker.wake() }
 
     /// Abandons the thread if its disk or bucket is unresponsive.
     func stop() { worker.stop(withinMilliseconds: Self.pollMilliseconds) }
 
-    /// Returns whether all places have responded.
-    private func visitPlaces(_ record: RecoveryRecord, writes: Bool) -> Bool {
-        let before = state
-        var successor: UInt64 = 0
+    /// Plain backups that flags have set up need no record, until `martlet backup now` has no archive to mark.
+    private func hasRecord(_ state: ClusterRecords.State) -> Bool {
+        let values = state.config.backup.values
+        return state.config.timeline != 0
+            && (isEncrypted || values[.bucket] != nil || values[.continuous]?.number == 1
+                || !state.config.replaces.isEmpty
+                || state.archive.requestSecond > 0 && !configuration.backup.isContinuous)
+    }
+
+    /// Nil while a part is missing, so that a complete record is never replaced by less.
+    private func content(of state: ClusterRecords.State) -> RecoveryRecord? {
+        var record = RecoveryRecord.empty
+        record.timeline = state.config.timeline
+        record.parent = state.timeline?.parent ?? 0
+        record.parentRevision = state.timeline?.parentRevision ?? 0
+        record.confirmedSecond = state.archive.requestSecond
+        record.settings = state.config.copy
+        record.config = state.config
+        record.config.proposal = .empty
+        for setting in configuration.givenSettings where setting.isOfBackups {
+            record.config.backup.values[setting] = setting.value(in: configuration)
+        }
+        guard isEncrypted else { return record }
+        if let view = ca?.view.withLock({ $0 }) {
+            let count = PrivateKey.all(pem: view.keys).count
+            guard count > 0, count == view.record.authorities.count else { return nil }
+            record.ca = view.record.withoutTokens
+            record.caKeys = view.keys
+        }
+        record.flags = configuration.inheritedSettings
+        record.flagNames = configuration.givenFlags
+        record.peerURLs = state.members.flatMap(\.peerURLs)
+        return record
+    }
+
+    /// Looks for a successor, and then writes `record` if there is one; returns whether all places have responded.
+    private func visitPlaces(_ state: ClusterRecords.State, _ record: RecoveryRecord?) -> Bool {
+        var folders: [RecoveryFolder] = []
+        var successors: [UInt64] = []
         var failure: ArchiveError? = nil
         for place in places {
             do throws(ArchiveError) {
-                let stored = try place.recoveryRecords()
-                // A successor with a retired key cannot read this cluster's record, and so leaves no notice.
-                let heir = stored.first { $0.config.replaces.contains(record.timeline.idText) }
-                successor = try place.successor(of: record.timeline) ?? heir?.timeline ?? successor
-                guard writes else { continue }
-                try place.write(record, unlessAmong: stored)
-                try place.announce(record, among: stored)
+                let folder = try RecoveryFolder(place)
+                successors += try Ancestry([], folder).successors(of: state.config.timeline)
+                folders.append(folder)
             } catch {
                 failure = error
             }
         }
         guard !worker.stopping.isTriggered else { return true }
-        if let failure, before.failure.isEmpty {
-            logger.error(
-                "failed to write the recovery record; will retry", metadata: ["error": "\(failure)"]
-            )
+        if !successors.isEmpty || failure == nil { note(successor: successors.first ?? 0) }
+        gate.withLock { $0.heldUntil = Tick(milliseconds: 0) }
+        if self.state.successor == 0 {
+            gate.withLock { $0.baseRequests = state.archive.baseRequests }
         }
-        if successor != 0, successor != before.successor {
-            logger.error(
-                "a restored cluster has replaced this one, so stop one of the two",
-                metadata: ["timeline": "\(successor.idText)"])
+        guard let record, permitsBackups else {
+            noteWrite(of: nil, failure: nil)
+            return failure == nil
         }
-        let text =
-            failure == nil ? "" : "it cannot write the recovery record, for the reason in its log"
-        found.withLock {
-            $0.failure = text
-            $0.isPending = !writes || failure != nil
-            if !$0.isPending { $0.caGeneration = record.ca.generation }
-            if successor != 0 || failure == nil { $0.successor = successor }
+        for folder in folders {
+            do throws(ArchiveError) { try folder.write(record) } catch { failure = error }
         }
+        if !worker.stopping.isTriggered { noteWrite(of: record, failure: failure) }
         return failure == nil
+    }
+
+    private func note(successor: UInt64) {
+        let before = found.withLock { exchange(&$0.successor, with: successor) }
+        guard successor != 0, successor != before else { return }
+        logger.error(
+            "a restored cluster has replaced this one, which stops its backups; stop one of the two",
+            metadata: ["timeline": "\(successor.idText)"])
+    }
+
+    /// - Parameter record: nil if this member is not the one to write it.
+    private func noteWrite(of record: RecoveryRecord?, failure: ArchiveError?) {
+        if !exchange(&hasFailed, with: failure != nil), let failure {
+            // Plain backups can be restored without the record.
+            logger.log(
+                level: isEncrypted ? .error : .warning,
+                "failed to write the recovery record; will retry",
+                metadata: ["error": "\(failure)"])
+        }
+        guard isEncrypted else { return }
+        found.withLock { state in
+            state.failure =
+                failure == nil
+                ? "" : "it cannot write the recovery record, for the reason in its log"
+            state.isPending = record == nil || failure != nil
+            if failure == nil { state.caGeneration = record?.ca.generation ?? 0 }
+        }
     }
 }

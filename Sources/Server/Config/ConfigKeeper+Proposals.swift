@@ -161,7 +161,7 @@ extension ConfigKeeper: ConfigPreparer {
         guard new.values != old.values || new.credentials != old.credentials || isNewKey else {
             return
         }
-        let wanted = flags.overridden(by: new.values).backup
+        let wanted = permittedFlags(record).overridden(by: new.values).backup
         let settings = try completing(wanted, with: new)
         guard settings.isContinuous == wanted.isContinuous else {
             throw .refused("a continuous backup needs backup-s3, or the flag --martlet-backup-dir")

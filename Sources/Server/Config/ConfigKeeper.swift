@@ -110,7 +110,7 @@ final class ConfigKeeper: @unchecked Sendable {
 
     private func follow(_ state: ClusterRecords.State?) {
         let record = state?.config ?? .empty
-        var effective = flags.overridden(by: record.values + record.backup.values)
+        var effective = permittedFlags(record).overridden(by: record.values + record.backup.values)
         var plan = Backups.Plan(record, settings: effective.backup)
         var failure = ""
         do throws(CommandError) {
@@ -138,6 +138,24 @@ final class ConfigKeeper: @unchecked Sendable {
         inbox.status.settings.follow(record, archiveLocation: effective.backup.archiveLocation)
         observer.follow(
             effective, report(state ?? ClusterRecords.State(), effective, key: plan.keys.first))
+    }
+
+    /// The flags, without a bucket or a directory that has the backups which a rehearsal was restored from.
+    func permittedFlags(_ record: ConfigRecord) -> Configuration {
+        #if SIMULATION
+            if RestoreBug.copyFollowsFlags.isPlanted { return flags }
+        #endif
+        var permitted = flags
+        let isOriginal = { (place: String) in
+            !record.originalPlaces.isEmpty
+                && record.originalPlaces.contains(ArchiveLocation.canonical(place))
+        }
+        if let bucket = flags.backup.bucket, isOriginal(bucket.description) {
+            permitted.backup.bucket = nil
+            permitted.backup.isContinuous = false
+        }
+        if isOriginal(flags.backup.directory) { permitted.backup.directory = "" }
+        return permitted
     }
 
     private func mark(isEncrypted: Bool) throws(CommandError) {
@@ -196,16 +214,23 @@ final class ConfigKeeper: @unchecked Sendable {
         return [key].adding(held)
     }
 
+    /// Updates this host's copy of the backup settings, once a restored cluster has taken what is newer in it.
     private func storeCopy(of record: ConfigRecord) throws(CommandError) {
         guard let ca, record.timeline != 0 else { return }
-        let source = record.backup.values.isEmpty ? record.inherited : record.backup
-        try ca.withFolder { () throws(CommandError) in
-            var copy = try ca.folder.backupConfig()
-            copy.values = source.values
-            copy.credentials = source.credentials
-            if !record.backup.key.isEmpty { copy.key = record.backup.key }
-            try ca.folder.store(copy)
+        let stored = try ca.folder.backupConfig()
+        let leader = inbox.status.raft.leader
+        // Only the leader's copy counts, because a host that returns later must not undo the operator's decision.
+        guard record.inheriting(stored) == record || leader != nil && leader != member else {
+            let request = ConfigRequest.with {
+                $0.action = .inherit
+                $0.copy = stored
+            }
+            if leader == member { inbox.submit(.config(request), as: .member) }
+            return
         }
+        var copy = record.copy
+        if copy.key.isEmpty { copy.key = stored.key }
+        try ca.withFolder { [copy] () throws(CommandError) in try ca.folder.store(copy) }
     }
 
     /// The caller holds the folder's lock.
@@ -333,6 +358,9 @@ final class ConfigKeeper: @unchecked Sendable {
             $0.successor = recovery.successor
             $0.isRecordPending = recovery.isPending
             $0.recordedCAGeneration = recovery.caGeneration
+            $0.ignoresBackupFlags =
+                flags.backup.bucket != nil && backup.bucket == nil
+                || flags.backup.directory != backup.directory
             $0.hasInheritedSettings = !record.inherited.values.isEmpty
             $0.lacksInheritedArchive = state.archive.lacksInheritedArchive
         }

@@ -259,6 +259,8 @@ struct BackupMetrics: Sendable {
     let lastMilliseconds: Gauge
     let uploadedSeconds: Gauge
     let uploadFailures: Counter
+    /// For `MemberReport.backupRequests`; it is not exported.
+    let servedRequests = Gauge()
 
     init(_ registry: inout MetricRegistry) {
         successes = registry.counter("martlet_backup_success_total", "Backups made by this member.")

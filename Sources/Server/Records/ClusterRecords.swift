@@ -14,6 +14,7 @@ final class ClusterRecords: @unchecked Sendable {
     struct State: Equatable {
         var config = ConfigRecord.empty
         var archive = ArchiveRecord.empty
+        var timeline: StoreTimeline?
         /// Nil until the database has tables.
         var ca: CARecord?
         /// Whether the cluster is a standby, or demoted; a standby's whole record changes too often.
@@ -36,6 +37,7 @@ final class ClusterRecords: @unchecked Sendable {
             State(
                 config: try ConfigRecord(storedOn: connection),
                 archive: try ArchiveRecord(storedOn: connection),
+                timeline: try StoreTimeline(storedOn: connection),
                 ca: try CARecord(storedOn: connection),
                 isReadOnly: try StandbyRecord(storedOn: connection).phase.isReadOnly,
                 members: try MemberTable(connection: connection).all().map(WireMember.init),

@@ -26,8 +26,9 @@ final class HistoryService {
         [
             .changes: MethodHandler(changes),
             .archive: MethodHandler(by: replicaClient) { (request: ArchiveRequest) in
-                .control(
-                    .archive(ArchiveRequest(request.action.isInternal ? .read : request.action)))
+                var allowed = ArchiveRequest(request.action.isInternal ? .read : request.action)
+                allowed.second = request.second
+                return .control(.archive(allowed))
             },
         ]
     }

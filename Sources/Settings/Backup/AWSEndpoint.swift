@@ -11,6 +11,18 @@ package struct S3Endpoint: Equatable, Sendable {
     package let isVirtualHosted: Bool
     /// The host of S3 Transfer Acceleration, if that is enabled.
     var acceleratedHost: String?
+    /// Whether the region alone leads to this endpoint.
+    var isDefault = false
+
+    /// A profile's setting; stored credentials, which have no profile, pass it among the variables.
+    package static let styleSetting = "s3.addressing_style"
+
+    /// The endpoint URL and the addressing style that reach a bucket in the same way; nil if none are needed.
+    package func settings(for bucket: String) -> (url: String, style: String)? {
+        guard !isDefault else { return nil }
+        guard address(of: bucket).host != url.host else { return ("\(url)", "path") }
+        return (acceleratedHost.map { "https://\($0)" } ?? "\(url)", "virtual")
+    }
 
     /// The host that serves a bucket, and the bucket's path there, without a final slash.
     package func address(of bucket: String) -> (host: String, path: String) {
@@ -62,7 +74,8 @@ struct AWSEndpoints {
         guard profile["s3"] == nil else {
             throw profile.error("the settings of s3 belong on indented lines below \"s3 =\"")
         }
-        let style = profile["s3.addressing_style"] ?? "auto"
+        let style =
+            settings.value(S3Endpoint.styleSetting, or: S3Endpoint.styleSetting)?.text ?? "auto"
         guard ["auto", "virtual", "path"].contains(style) else {
             throw profile.error("addressing_style must be auto, virtual or path")
         }
@@ -81,7 +94,11 @@ struct AWSEndpoints {
             settings.isOn("use_dualstack_endpoint") || isOnForS3("use_dualstack_endpoint")
         let stack = isDualStack ? ".dualstack" : ""
         let url = try amazon("s3\(isFIPS ? "-fips" : "")\(stack).\(region).\(domains.plain)")
-        guard isAccelerated else { return S3Endpoint(url: url, isVirtualHosted: style != "path") }
+        guard isAccelerated else {
+            return S3Endpoint(
+                url: url, isVirtualHosted: style != "path",
+                isDefault: style != "path" && !isFIPS && !isDualStack)
+        }
         guard !isFIPS, !isChina else {
             throw profile.error("use_accelerate_endpoint works neither with FIPS nor in China")
         }

@@ -128,6 +128,32 @@ private struct ConfigModel {
         #expect(try (UInt64(1)...100).map(Self.run).reduce(0, +) > 50)
     }
 
+    @Test(
+        "settings: a restored cluster takes a copy of the backup settings only if that is newer, and once"
+    )
+    func copies() {
+        func values(_ text: String) -> [SettingValue] {
+            [SettingValue(name: ClusterSetting.bucket.rawValue, text: text)]
+        }
+        let restored = ConfigRecord.with {
+            $0.timeline = 2
+            $0.generation = 5
+            $0.ancestors = [UInt64(1).idText]
+            $0.backup.values = values("own")
+        }.inheritedBy(3)
+        let cases: [(timeline: UInt64, generation: UInt64, isNewer: Bool)] = [
+            (0, 0, false), (1, 9, false), (2, 5, false), (2, 6, true), (3, 9, false), (4, 1, true),
+        ]
+        for (timeline, generation, isNewer) in cases {
+            let copy = SettingsCopy(
+                values: values("copy"), timeline: timeline, generation: generation)
+            let record = restored.inheriting(copy)
+            #expect(record.inherited.values == values(isNewer ? "copy" : "own"))
+            #expect(record.backup == .empty && record.inheriting(copy) == record)
+            #expect(!isNewer || record.ancestors.contains(timeline.idText))
+        }
+    }
+
     #if SIMULATION
         @Test(
             "settings: the model finds each planted bug",

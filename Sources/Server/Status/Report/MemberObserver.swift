@@ -115,6 +115,11 @@ final class MemberObserver: Sendable {
     func follow(_ effective: Configuration, _ report: ConfigReport) {
         followed.withLock { $0 = (effective, report) }
         space.follow(effective)
+        let isInactive =
+            report.hasInheritedSettings
+            || report.lacksInheritedArchive && !effective.backup.isContinuous
+            || report.ignoresBackupFlags || report.successor != 0 || !report.failure.isEmpty
+        metrics.archive.inactive.set(isInactive ? 1 : 0)
     }
 
     private var backup: BackupSettings { followed.withLock { $0.configuration.backup } }
@@ -280,8 +285,9 @@ final class MemberObserver: Sendable {
         report.heartbeatMilliseconds = Int64(configuration.heartbeatIntervalMilliseconds)
         report.electionMilliseconds = Int64(configuration.electionTimeoutMilliseconds)
         report.failoverMilliseconds = Int64(configuration.failoverTimeoutMilliseconds)
-        if metrics.backup != nil {
+        if let backup = metrics.backup, !configuration.backup.directory.isEmpty {
             report.backupIntervalSeconds = max(1, configuration.backup.interval.components.seconds)
+            report.backupRequests = UInt64(backup.servedRequests.value)
         }
         report.set(.hasFixedFailoverTimeout, if: !configuration.isFailoverAdaptive)
         report.set(.failsOverFast, if: configuration.fastFailover && configuration.preVote)
