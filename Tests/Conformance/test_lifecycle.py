@@ -6,7 +6,6 @@ Belongs here: that the package lifecycle works. Never here: a fault that it has 
 import pytest
 
 from lifecycle import life
-from lifecycle.catalog import AWAITING_REPAIR
 from lifecycle.life import Life, Step
 from lifecycle.world import Fault, Options
 from server import binary
@@ -21,7 +20,7 @@ pytestmark = pytest.mark.martlet
 def test_a_short_life_keeps_the_promises(seed, steps, actions):
     # A NAT needs nft, and an IPv6 address would change how the clients of concurrent tests resolve names.
     # Whether a power cut happens depends on the machine's speed.
-    without = frozenset({*AWAITING_REPAIR, "nat", "ipv6", "power-cut", "old-release"})
+    without = frozenset({"nat", "ipv6", "power-cut", "old-release"})
     result = life.live(seed, Options(binary(), without=without, steps=steps, patience=90))
     assert not result.faults, result.faults[0].transcript
     assert actions <= {step.action for step in result.steps}, "choose another seed that has these actions"

@@ -19,14 +19,14 @@ from pathlib import Path
 from server import binary
 
 from . import report
-from .catalog import ACTIONS, AWAITING_REPAIR, VARIANTS
+from .catalog import ACTIONS, PLANTED_BUGS, VARIANTS
 from .hosts import unsupported_variants
 from .life import Life, live, shrink
 from .world import Options
 
 
 def parse() -> argparse.Namespace:
-    variants = [f"  {name:24}{'(off) ' * (name in AWAITING_REPAIR)}{text}" for name, text in VARIANTS.items()]
+    variants = [f"  {name:24}{text}" for name, text in VARIANTS.items()]
     parser = argparse.ArgumentParser(
         prog="lifecycle", formatter_class=argparse.RawDescriptionHelpFormatter,
         description="Runs random sequences of an operator's actions, and checks the manual's promises after each.",
@@ -39,8 +39,8 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--old", type=Path, help="the release to upgrade from; without it, upgrades are left out")
     parser.add_argument("--without", nargs="+", default=[], metavar="NAME", choices=[*ACTIONS, *VARIANTS],
                         help="leave these actions or variants out")
-    parser.add_argument("--with", nargs="+", default=[], metavar="NAME", choices=["all", *AWAITING_REPAIR],
-                        dest="added", help="include these variants that are off by default, or all")
+    parser.add_argument("--plant", choices=PLANTED_BUGS, default="",
+                        help="turn on a bug that the run must find, in the binary that `make test-file` builds")
     parser.add_argument("--keep-going", action="store_true", help="go on after a failure, and list the distinct ones")
     parser.add_argument("--shrink", type=float, default=300, metavar="SECONDS", help="time to shrink each failure")
     parser.add_argument("--patience", type=float, default=Options.patience, metavar="SECONDS",
@@ -50,12 +50,11 @@ def parse() -> argparse.Namespace:
 
 
 def options_from(arguments: argparse.Namespace) -> Options:
-    without = set() if "all" in arguments.added else set(AWAITING_REPAIR) - set(arguments.added)
-    without |= set(arguments.without) | unsupported_variants()
+    without = set(arguments.without) | unsupported_variants()
     if not arguments.old:
         without |= {"upgrade", "old-release"}
     return Options(arguments.martlet.resolve(), arguments.old and arguments.old.resolve(), frozenset(without),
-                   arguments.steps, arguments.patience, arguments.keep_going)
+                   arguments.steps, arguments.patience, arguments.keep_going, arguments.plant)
 
 
 def seeds_from(arguments: argparse.Namespace) -> Iterator[int]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 import shutil
 
+from managed_hosts import Done
 from offsite import PLACE
 
 from .catalog import ALL_UP, BUCKET, ENCRYPTED, RESUMED, UPGRADED, Need, action
@@ -34,8 +35,21 @@ def settings(world: World) -> None:
         world.settings |= change
 
 
+def unlocks(world: World, done: Done) -> bool:
+    """Whether a command has refused a write-once bucket, which the operator then unlocks."""
+    if not done.returncode or world.store.kind != "write-once-bucket" or "write-once" not in done.stderr:
+        return False
+    world.note("The operator unlocks the bucket, because it was refused.")
+    world.store.kind = "bucket"
+    return True
+
+
 def new_recovery_key(world: World) -> None:
-    done = world.must(world.any_member(), "backup", "encrypt", *(["--rotate"] if world.recovery_keys else []))
+    words = ["backup", "encrypt", *(["--rotate"] if world.recovery_keys else [])]
+    done = world.run(world.any_member(), *words)
+    if unlocks(world, done):
+        done = world.run(world.any_member(), *words)
+    world.require(done)
     world.recovery_keys.append(world.new_file("recovery-key"))
     world.recovery_keys[-1].write_text(done.stdout)
     world.lines[-1] += f" >{world.recovery_keys[-1]}"
@@ -55,7 +69,9 @@ def rotate_recovery_key(world: World) -> None:
     new_recovery_key(world)
 
 
-@action(Need(lambda world: "backup-s3" not in world.settings), ALL_UP, RESUMED)
+# Release 0.11.0 cannot use the other kinds of bucket.
+@action(Need(lambda world: "backup-s3" not in world.settings), ALL_UP, RESUMED,
+        Need(lambda world: world.store.kind == "bucket" or not world.outdated(), "upgrade"))
 def bucket(world: World) -> None:
     change = {"backup-s3": f"{PLACE}/", "backup-continuous": "true", "backup-rpo": "1s", "backup-retention": "30d"}
     if world.chooses("scheduled-only", 0.5):
@@ -64,13 +80,11 @@ def bucket(world: World) -> None:
         change |= {"backup-interval": "1s", "backup-keep": "2"}
     words = ["config", "set", *assignments(change), "--send-credentials", "--yes"]
     done = world.attempt(world.any_member(), *words, variables=world.store.variables())
-    if done.returncode and world.store.kind == "write-once-bucket":
-        world.note("The operator unlocks the bucket, because it was refused.")
-        world.store.kind = "bucket"
+    if unlocks(world, done):
         done = world.run(world.any_member(), *words, variables=world.store.variables())
     world.require(done)
     world.settings |= change
-    world.knows_lifecycle_rule = bool(re.search("(?i)life-?cycle", done.stdout + done.stderr))
+    world.knows_lifecycle_rule = bool(world.outdated()) or bool(re.search("(?i)life-?cycle", done.stdout + done.stderr))
     world.backup_changes += 1
 
 
@@ -87,8 +101,9 @@ def credentials(world: World) -> None:
 
 @action(Need(lambda world: world.is_paused), ALL_UP)
 def resume(world: World) -> None:
-    world.must(world.any_member(), "backup", "resume", "--yes", variables=world.store.variables())
-    world.is_paused = False
+    flags = ["--send-credentials"] if world.needs_credentials else []
+    world.must(world.any_member(), "backup", "resume", "--yes", *flags, variables=world.store.variables())
+    world.is_paused = world.needs_credentials = False
 
 
 @action(weight=0.5)
@@ -114,7 +129,7 @@ def rehearse(world: World) -> None:
         host.environment = host.environment | variables | {"ETCD_MARTLET_BACKUP_S3": PLACE,
                                                            "ETCD_MARTLET_BACKUP_CONTINUOUS": "true"}
     world.start(host)
-    check_restored(world, contents(world, host), {key: world.held[key] for key in world.data if key in world.held}, "")
+    check_restored(world, contents(world, host), None)
     if world.random.random() < 0.7:
         world.must(host, "backup", "encrypt", "--off", "--yes")
         world.run(host, "backup", "off")
@@ -130,7 +145,7 @@ def rehearse(world: World) -> None:
         world.fail("3: a rehearsal writes nothing to the bucket", uploads(), is_fatal=True)
 
 
-@action(UPGRADED, ENCRYPTED, BUCKET, RESUMED, Need(lambda world: "backup-continuous" in world.settings), weight=0.7)
+@action(UPGRADED, ENCRYPTED, BUCKET, RESUMED, weight=0.7)
 def verify(world: World) -> None:
     """The command succeeds exactly if the key would restore the cluster, on a member and on any other host."""
     host = world.any_member() if world.random.random() < 0.6 else world.new_host(is_plain=True)

@@ -1,4 +1,4 @@
-"""catalog.py: how an action is declared, which variants actions have, and what a run leaves out by default.
+"""catalog.py: how an action is declared, and which variants actions have.
 
 Belongs here: names, and what an action needs first. Never here: what an action does.
 """
@@ -11,8 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 if TYPE_CHECKING:
     from .world import World
 
-# Martlet has known faults in these variants. Remove a name once they are repaired; `--with NAME` tries it before.
-AWAITING_REPAIR = {
+VARIANTS = {
     "write-once-bucket": "The store refuses to replace or delete an object.",
     "virtual-hosted-bucket": "The store refuses path-style requests.",
     "backup-keep": "The operator limits the number of scheduled backups.",
@@ -22,8 +21,6 @@ AWAITING_REPAIR = {
     "older-settings": "The restored point is older than the backup settings.",
     "second-restore": "A restore of the newest state follows one to an earlier point.",
     "return-without-archive": "A replaced cluster returns, and the bucket has only scheduled backups.",
-}
-VARIANTS = AWAITING_REPAIR | {
     "second-address": "A host is reached at the second of its addresses.",
     "floating-address": "A host's connections leave from an address that comes and goes.",
     "nat": "A host is reached at the public address of a NAT.",
@@ -40,6 +37,8 @@ VARIANTS = AWAITING_REPAIR | {
     "earlier-point": "A restore from the archive names a revision.",
     "old-release": "The cluster is created with the old release.",
 }
+# The cases of RestoreBug.swift.
+PLANTED_BUGS = ["ownKeysAdded", "copyFollowsFlags", "replacedPreferred"]
 
 
 class Need(NamedTuple):

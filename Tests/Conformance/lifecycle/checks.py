@@ -10,6 +10,7 @@ Belongs here: observations from outside. Never here: the fixes that `martlet sta
 
 from __future__ import annotations
 
+import hashlib
 import json
 import re
 from dataclasses import replace
@@ -79,11 +80,12 @@ def check_writes(world: World) -> None:
             world.fail("1: every member has exactly the acknowledged writes", (host.name, differing), is_fatal=True)
 
 
-def check_restored(world: World, found: dict[bytes, bytes], held: dict[bytes, str], said: str) -> None:
-    """The newest state has every write that a backup held, unless the command named that write's timeline too."""
-    named = set(re.findall(r"\b[0-9a-f]{12,16}\b", said)) - set(re.findall(r"of timeline (\w+)", said)[:1])
-    excused = named | {""} if named else set()
-    if lost := {key: timeline for key, timeline in held.items() if key not in found and timeline not in excused}:
+def check_restored(world: World, found: dict[bytes, bytes], said: str | None) -> None:
+    """The newest state has the last cluster's writes that a backup held, and `said` names the timelines of the rest."""
+    lost = {key: timeline for key, timeline in world.held.items() if key not in found}
+    if recent := lost.keys() & world.data.keys():
+        world.fail("1: a restore returns the cluster that was lost, and no replaced one", f"{recent}\n{said}")
+    if said is not None and set(lost.values()) - set(re.findall(r"--timeline=(\w+)", said)):
         world.fail("1: a restore names the timelines whose writes it lacks, before it asks", f"{lost}\n{said}")
     if invented := set(found.items()) - set(world.written.items()):
         world.fail("1: a restore returns only what was written", invented)
@@ -141,9 +143,10 @@ def missing_backup(world: World) -> str | None:
     """Notes the timeline that holds the writes, once the bucket has the last one."""
     host, variables = world.any_member(), world.store.variables()
     if "backup-continuous" not in world.settings:
-        timeline = ""  # The name of a scheduled backup does not have it.
-        if all(int(name.split("-")[3]) < world.revision for name in scheduled_backups(world)):
+        names = [name for name in scheduled_backups(world) if int(name.split("-")[3]) >= world.revision]
+        if not names:
             return f"No scheduled backup has revision {world.revision}."
+        timeline = timeline_of(names[-1])
     else:
         # `backup check` needs every member.
         state = (world.document(host, "backup", "list", PLACE, variables=variables)["default_restore"] if world.down()
@@ -160,6 +163,13 @@ def scheduled_backups(world: World) -> list[str]:
     """The name of one has the cluster's ID, the time and the revision."""
     cluster = world.document(world.up()[0], "status")["cluster_id"]
     return [name for name in list(world.store.objects) if re.search(rf"/martlet-0*{cluster}-", name)]
+
+
+def timeline_of(backup: str) -> str:
+    """Formats.md derives it from the incarnation, with which the name ends."""
+    incarnation = int.from_bytes(bytes.fromhex(backup.split("-")[4].partition(".")[0]), "big", signed=True)
+    digest = hashlib.sha256(f"timeline {incarnation}".encode()).digest()
+    return f"{int.from_bytes(digest[:8], 'big') | 1 << 63:016x}"
 
 
 def is_admitted(identity: Identity, host: Host, key: bytes = b"/data/0", name: str | None = None) -> bool:

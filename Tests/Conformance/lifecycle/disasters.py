@@ -6,6 +6,7 @@ Belongs here: the manual's steps for them. Never here: which writes a restore ma
 from __future__ import annotations
 
 import shutil
+import time
 
 from offsite import PLACE
 
@@ -49,7 +50,7 @@ def accept(world: World, point: Point | None, said: str = "") -> None:
     elif not point:
         if world.held.keys() - world.data.keys():
             world.used.add("second-restore")
-        check_restored(world, found, world.held, said)
+        check_restored(world, found, said)
     world.data = found
     if not point or "second-restore" in world.without:
         world.held = {key: timeline for key, timeline in world.held.items() if key in found}
@@ -83,7 +84,7 @@ def restore_snapshot(world: World) -> None:
     restore_in_place(world, point, point.file, larger_bump(world, point), *flags)
 
 
-@action(UPGRADED, ALL_UP, BUCKET, RESUMED, Need(lambda world: "backup-continuous" in world.settings))
+@action(UPGRADED, ALL_UP, BUCKET, RESUMED)
 def restore_archive(world: World) -> None:
     point = earlier_point(world)
     restore_in_place(world, point, f"--from={PLACE}", *([f"--to={point.revision}"] if point else []))
@@ -116,9 +117,8 @@ def lose_all(world: World) -> None:
     question = world.run(host, *words, stdin="no\n", variables=variables)
     said = question.stdout + question.stderr
     done = world.attempt(host, *words, "--yes", variables=variables)
-    if done.returncode and variables != world.store.variables():
-        done = world.run(host, *words, "--yes", variables=world.store.variables())
     world.require(done)
+    world.needs_credentials = variables != world.store.variables()
     world.backup_changes += 1  # The members store the shell's access key.
     world.members, world.names = [host], [name for name in world.names if name not in said or has_name(host, name)]
     world.start(host)
@@ -163,11 +163,16 @@ def return_cluster(world: World) -> None:
     if world.predecessor_key in world.store.keys:
         world.expect("4: a replaced cluster says so", lambda: all(
             finding["id"] != "replaced" for finding in world.findings(hosts[0])), 60 + world.options.patience)
+    # The old cluster gets the time to upload last.
+    running = world.up()
+    world.stop(*running, is_graceful=True)
+    time.sleep(2.5)
     world.stop(*hosts, is_graceful=True)
     for host in hosts:
         shutil.rmtree(host.folder)
-    if (done := world.run(world.any_member(), "backup", "now")).returncode:
-        world.fail(refusal(done), "")
     # The next write would hide a restore's preference for the cluster that wrote last.
     if world.random.random() < 0.5:
         rehearse(world)
+    world.start(*running)
+    if (done := world.run(world.any_member(), "backup", "now")).returncode:
+        world.fail(refusal(done), "")

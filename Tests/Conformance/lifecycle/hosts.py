@@ -87,7 +87,8 @@ class Host(ManagedHost):
         if self.names.exists():
             # `ip netns exec` has made a mount namespace for this command alone.
             position = len(self.site.network.launcher(self.node))
-            line[position:position] = ["sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(self.names)]
+            script = 'LD_PRELOAD= mount --bind "$0" /etc/hosts && exec "$@"'
+            line[position:position] = ["sh", "-c", script, str(self.names)]
         return line
 
     def etcdctl(self, *words: str) -> Done:

@@ -36,6 +36,7 @@ class Options:
     steps: int = 20
     patience: float = 30  # how many seconds a promise may take to come true
     keeps_going: bool = False
+    planted_bug: str = ""
 
 
 class Fault(NamedTuple):
@@ -89,6 +90,7 @@ class Model:
     recovery_keys: list[Path] = field(default_factory=list)  # the current one is the last
     backup_changes: int = 0  # counts the changes of backup settings, credentials and recovery keys
     is_paused: bool = False  # whether a restore has made the backup settings inactive
+    needs_credentials: bool = False  # whether the members have an access key that may not write
     knows_lifecycle_rule: bool = False  # whether a command has asked for one
 
     applications: list[Application] = field(default_factory=list)
@@ -113,7 +115,7 @@ class World(Model):
         inherited = {name: value for name, value in clean_environment().items()
                      if not re.search("(?i)^AWS_|^MARTLET_|_proxy$", name)}
         self.environment = inherited | {"LD_PRELOAD": str(site.library), "WRONG_CLOCK": str(self.clock),
-                                        "AWS_EC2_METADATA_DISABLED": "true"}
+                                        "AWS_EC2_METADATA_DISABLED": "true", "MARTLET_RESTORE_BUG": options.planted_bug}
         self.store = Store(site, self.pick("bucket", "bucket", "write-once-bucket", "virtual-hosted-bucket"))
         self.release = options.old_release if self.chooses("old-release", 0.4) else options.release
         self.has_ipv6 = self.chooses("ipv6", 0.4)
