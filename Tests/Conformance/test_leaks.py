@@ -190,6 +190,15 @@ def test_a_rotation_does_not_wait_for_a_host_that_a_recovery_has_dropped(managed
     assert survivor.document("ca", "status")["rotation"] == "none"
 
 
+def test_a_rotation_waits_for_a_host_that_has_joined_and_not_started(managed):
+    [first], late = managed.cluster(1), managed.host()
+    first.run("ca", "rotate")
+    late.run(*first.invite(), *late.own)
+    first.refused("ca", "rotate", "--clients-updated", "--wait=2s", saying="n2")
+    late.start()
+    first.run("ca", "rotate", "--clients-updated")
+
+
 def test_a_member_that_starts_as_it_takes_its_new_key_opens_its_ports(managed):
     [member] = managed.cluster(1)
     former = {name: (member.pki / name).read_bytes() for name in ("member.key", "member.pem")}

@@ -243,8 +243,8 @@ extension CARecord {
                 "these clients would be locked out: \(late.joined(separator: ", ")). Run \"martlet ca renew\" "
                     + "with the folder of each, or withdraw it")
         }
-        // A recovery may have dropped hosts since the first step, and they would never switch.
-        forget { !members.contains($0.name) }
+        // A host that a recovery has dropped would never switch, unlike one that has joined and not yet started.
+        forget { !members.contains($0.name) && !$0.holds.isEmpty }
         // The tokens pin the old CA.
         phase = .switching
         tokens = []
