@@ -2,6 +2,7 @@
 // Belongs here: flags, rejecting a corrupt source. Never here: reading (KineSource.swift), tables (KineImporter.swift),
 // instructions (KineNextSteps.swift).
 
+internal import Backup
 internal import Offline
 internal import Settings
 internal import Storage
@@ -85,7 +86,7 @@ struct KineOptions {
     /// Throws if these options, or several sources, were given for data that is not from k8s-dqlite or kine.
     func rejectIfSet() throws(CommandError) {
         // Report a mistyped path as missing, not as a source of another kind.
-        for path in flags.files where !InputFile.isDirectory(path) { _ = try InputFile(path) }
+        for path in flags.files where !ArchiveCatalog.isArchive(path) { _ = try InputFile(path) }
         let source = flags.files[0]
         guard flags.files.count == 1 else {
             throw .usage(
