@@ -37,7 +37,7 @@ extension Survey {
             summary: "This cluster was declared lost, and a restored one has replaced it.",
             evidence: [
                 "Its backups have the successor's timeline \(successor.idText). Writes here do not reach it.",
-                "This cluster has stopped its automatic backups.",
+                "No restore prefers this cluster, and it makes backups only after \"martlet backup now\".",
             ],
             fix:
                 "Stop one of the two clusters: see \"The lost cluster has come back\" in Troubleshooting.md."

@@ -10,7 +10,7 @@ internal import Storage
 package final class InputFile: BoltSource {
     package let path: String
     /// The path under which the same content can be opened again.
-    let reopeningPath: String
+    package let reopeningPath: String
     /// Whether `reopeningPath` is a temporary name that this object must unlink.
     private var ownsName: Bool
     private let descriptor: Int32

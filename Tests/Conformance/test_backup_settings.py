@@ -110,6 +110,7 @@ def test_a_write_once_bucket_is_refused_only_for_what_it_cannot_do(managed):
         assert "complete" in store.steps, "the probe has tried no multipart upload"
         host.run("backup", "now")
         assert any(name.endswith(".db") for name in store.objects)
+        host.run("export", PLACE, "--to=now", f"--output={managed.folder}/export.db")
         host.refused("backup", "encrypt", saying="write-once")
 
 

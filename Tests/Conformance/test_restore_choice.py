@@ -6,6 +6,7 @@ an archive (test_archive_state.py), where backups go afterward (test_backup_sett
 
 import json
 import os
+import shutil
 import subprocess
 import time
 
@@ -76,6 +77,51 @@ def test_scheduled_backups_do_not_hide_a_lost_archive(tmp_path):
         wait_until(lambda: list(tmp_path.glob(f"martlet-*Z-{revision}-*.db")), "a scheduled backup")
     (tmp_path / "archive").rename(tmp_path / "moved")
     assert "has no base of it" in martlet("backup", "verify", tmp_path, status=1).stdout
+    refused("snapshot", "restore", f"--from={tmp_path}", f"--data-dir={tmp_path}/new", saying=f"pass --to={revision}")
+    with restored(tmp_path, f"--to={revision}") as client:
+        assert b"/a" in contents(client)
+
+
+def test_a_second_attempt_finds_a_later_backup_of_the_first_timeline(tmp_path):
+    flags = (f"--martlet-backup-dir={tmp_path}",)
+    with Server(flags) as server:
+        early, late = (put_and_back_up(server, value) for value in (b"early", b"late"))
+    time.sleep(1)
+    with restored(tmp_path, f"--to={early}", serving=flags) as client:
+        martlet("backup", "now", f"--endpoints={client.endpoint}")
+    assert f"up to revision {late}" in chosen(tmp_path)["warnings"][0]
+    with restored(tmp_path, f"--to={late}") as client:
+        assert contents(client) == {b"/a": b"late"}
+
+
+def test_a_rollback_is_named_until_a_backup_is_requested_after_it(tmp_path):
+    place, image = tmp_path / "backups", tmp_path / "image"
+    with Server([f"--martlet-backup-dir={place}"]) as server:
+        server.stop()
+        shutil.copytree(server.data_dir, image, symlinks=True)
+        with Client(server.start().endpoint) as client:
+            discarded = [client.put(b"/a").header.revision for _ in range(3)][-1]
+        martlet("backup", "now", f"--endpoints={server.url}")
+        server.stop()
+        shutil.rmtree(server.data_dir)
+        image.rename(server.data_dir)
+        server.flags = [*server.flags, "--martlet-backup-interval=1s"]
+        server.start()
+        wait_until(lambda: "a later backup has only" in " ".join(chosen(place)["warnings"]), "the warning")
+        assert chosen(place)["revision"] == discarded
+        revision = put_and_back_up(server, b"present")
+        wait_until(lambda: chosen(place)["revision"] == revision, "the confirmed state")
+
+
+def test_the_plain_backup_of_an_empty_cluster_does_not_hide_encrypted_ones(tmp_path):
+    place, key = tmp_path / "backups", tmp_path / "key"
+    key.write_text(martlet("backup", "keygen").stdout)
+    with Server([f"--martlet-backup-dir={place}", f"--martlet-backup-key-file={key}"]) as server:
+        put_and_back_up(server, b"real")
+    time.sleep(1)
+    with Server([f"--martlet-backup-dir={place}"]):
+        wait_until(lambda: list(place.glob("*.db")), "a plain backup")
+    refused("snapshot", "restore", f"--from={place}", f"--data-dir={tmp_path}/new", saying="unrelated timelines")
 
 
 def test_two_writers_of_scheduled_backups_are_refused_until_one_is_confirmed(tmp_path):

@@ -17,6 +17,8 @@ package struct ChosenState: CustomStringConvertible {
     package let revision: Int64
     /// What the operator has to know before the state is used.
     package fileprivate(set) var warnings: [String] = []
+    /// Whether it is a scheduled backup that was chosen as the newest state, which an archive elsewhere may outdate.
+    package fileprivate(set) var isNewest = false
 
     package init(_ backup: ScheduledBackup) {
         source = .scheduled(backup)
@@ -90,28 +92,49 @@ extension ArchiveCatalog {
                 return ChosenState(
                     try resolve(point, on: timeline == newest ? named : timeline, notAfter: latest))
             }
-            let ordered = backups.sorted { ($0.revision, $0.second) < ($1.revision, $1.second) }
-            var backup = ordered.last { $0.revision <= limit && $0.compare(to: kind) <= 0 }
-            if case .lookUp = purpose, kind != nil {
+            guard let kind else { return try newestState(among: backups) }
+            let ordered = backups.sorted(by: ScheduledBackup.hasLess)
+            if case .lookUp = purpose {
                 let start = ancestry.parent(of: timeline)?.revision ?? 0
                 if case .revision(let revision) = kind, revision <= start { continue }
-                backup = ordered.first { $0.compare(to: kind) >= 0 } ?? ordered.last
+                return ChosenState(
+                    ordered.first { $0.compare(to: kind) >= 0 } ?? ordered[ordered.count - 1])
             }
-            guard let backup else { continue }
-            if kind == nil { try checkNothingNewer(than: backup) }
-            return ChosenState(backup)
+            guard let backup = ordered.last(where: { $0.compare(to: kind) <= 0 }) else { continue }
+            var state = ChosenState(backup)
+            if backup.compare(to: kind) < 0 {
+                state.warnings.append(
+                    "without an archive, the last state before that point is \(backup.summary), and later writes are "
+                        + "missing")
+            }
+            if backup.revision > limit {
+                state.warnings.append(Self.notInNewest(backup.revision, of: timeline))
+            }
+            return state
         }
         throw outOfRangeError("a backup from before that point", [])
     }
 
-    private func checkNothingNewer(than backup: ScheduledBackup) throws(CommandError) {
-        guard
-            let chain = chainsWithoutBase.first(where: {
-                $0.name.timeline == backup.timeline && $0.end?.revision ?? 0 > backup.revision
-            })
-        else { return }
-        throw missingBaseError(
-            chain, remedy: "To use the newest scheduled backup, pass --to=\(backup.revision)")
+    /// - Parameter backups: those of one timeline, oldest first; not empty.
+    private func newestState(among backups: [ScheduledBackup]) throws(CommandError) -> ChosenState {
+        let last = backups[backups.count - 1]
+        let confirmed = confirmedSecond(of: last)
+        // A member that lags behind makes later backups with older data, and so does a cluster after a rollback.
+        let backup =
+            backups.filter { $0.second >= confirmed }.max(by: ScheduledBackup.hasLess) ?? last
+        if let chain = chainsWithoutBase.first(where: {
+            $0.name.timeline == backup.timeline && $0.end?.revision ?? 0 > backup.revision
+        }) {
+            throw missingBaseError(chain, remedy: backup.remedy)
+        }
+        var state = ChosenState(backup)
+        state.isNewest = true
+        if backup != last {
+            state.warnings.append(
+                "a later backup has only \(last.summary). If the cluster was put back to an older copy on purpose, "
+                    + "restore that file, or run \"martlet backup now\" there")
+        }
+        return state
     }
 
     /// Adds a warning for each other timeline that may have writes which a state lacks.
@@ -177,12 +200,19 @@ extension ArchiveCatalog {
 }
 
 extension ScheduledBackup {
-    /// Negative if the backup is earlier than a point, and positive if it is later; 0 without a point.
-    fileprivate func compare(to point: HistoryPoint.Kind?) -> Int64 {
+    var remedy: String { "To use the newest scheduled backup, pass --to=\(revision)" }
+
+    fileprivate var summary: String { "revision \(revision) (\(CivilTime.text(second)))" }
+
+    fileprivate static func hasLess(_ one: Self, than other: Self) -> Bool {
+        (one.revision, one.second) < (other.revision, other.second)
+    }
+
+    /// Negative if the backup is earlier than a point, and positive if it is later.
+    fileprivate func compare(to point: HistoryPoint.Kind) -> Int64 {
         switch point {
         case .revision(let other): revision - other
         case .time(let other): second - other
-        case nil: 0
         }
     }
 }

@@ -237,6 +237,10 @@ extension ArchiveCatalog {
         }
     }
 
+    static func notInNewest(_ revision: Int64, of timeline: UInt64) -> String {
+        "revision \(revision) is of timeline \(timeline.idText), and not in the newest"
+    }
+
     /// Warns if the target is not in the newest history, or if another history has the same revision.
     private func warnings(of target: ArchiveTarget, in lineage: [Candidate]) -> [String] {
         let timeline = lineage[0].chain.name.timeline
@@ -246,9 +250,7 @@ extension ArchiveCatalog {
                 $0.chain.name == target.chain.name && revision <= $0.revisionMax
             })
         else {
-            return [
-                "revision \(revision) is of timeline \(target.chain.name.timeline.idText), and not in the newest"
-            ]
+            return [Self.notInNewest(revision, of: target.chain.name.timeline)]
         }
         return ownChains(of: target.chain.name.timeline).compactMap { chain in
             guard let end = chain.end else { return nil }
@@ -271,7 +273,9 @@ extension ArchiveCatalog {
 
     func outOfRangeError(_ point: String, _ chains: [ArchiveChain]) -> CommandError {
         let backups = scheduled.last.map {
-            "\n  scheduled backups up to revision \($0.revision): \($0.path)"
+            let first = ownBackups.first ?? $0
+            return
+                "\n  scheduled backups from revision \(first.revision) to \($0.revision): \($0.path)"
         }
         let advice = allTimelines.count > 1 ? " in this history; --timeline chooses another" : ""
         return .refused(

@@ -71,8 +71,7 @@ extension ArchiveCatalog {
         #if SIMULATION
             if RestoreBug.replacedPreferred.isPlanted { return last.timeline }
         #endif
-        let record = recovery.records.first { $0.timeline == last.timeline }
-        let confirmed = min(record?.confirmedSecond ?? 0, last.second)
+        let confirmed = confirmedSecond(of: last)
         let relatives = ancestry.relatives(of: last.timeline)
         let rivals = backups.filter { other in
             let mayHaveLostData =
@@ -81,6 +80,13 @@ extension ArchiveCatalog {
         }
         try refuseIfAmbiguous(last.timeline, besides: rivals.map(\.timeline))
         return last.timeline
+    }
+
+    /// The time at which `martlet backup now` has settled all earlier doubts, given a timeline's last backup.
+    func confirmedSecond(of last: ScheduledBackup) -> Int64 {
+        min(
+            recovery.records.first { $0.timeline == last.timeline }?.confirmedSecond ?? 0,
+            last.second)
     }
 
     private func refuseIfAmbiguous(_ newest: UInt64, besides rivals: [UInt64]) throws(CommandError)

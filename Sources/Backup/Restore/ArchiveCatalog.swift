@@ -2,6 +2,7 @@
 // Belongs here: the listing. Never here: choosing a timeline or a point (the extensions), replay
 // (ArchiveRebuild.swift).
 
+internal import Bolt
 internal import Etcd
 internal import Member
 package import Offline
@@ -93,18 +94,47 @@ package struct ArchiveCatalog {
 
     package var isEmpty: Bool { chains.isEmpty && ownBackups.isEmpty }
 
-    /// Fetches and decrypts a scheduled backup; temporary files go beside `sibling`.
-    package func snapshot(of backup: ScheduledBackup, beside sibling: String) throws(CommandError)
-        -> SnapshotFile
+    /// Fetches and decrypts a scheduled backup, and verifies its checksum; temporary files go beside `sibling`.
+    ///
+    /// - Parameter asNewest: refuses a backup whose cluster had an archive, because that has later changes.
+    package func snapshot(
+        of backup: ScheduledBackup, asNewest: Bool = false, beside sibling: String
+    )
+        throws(CommandError) -> SnapshotFile
     {
         let file = try open(backup, sibling)
-        guard let keys = (store as? EncryptedArchive)?.keys else { return try SnapshotFile(file) }
-        return try SnapshotFile(decrypting: file, as: backup.name, with: keys, beside: sibling)
+        let snapshot =
+            if let keys = (store as? EncryptedArchive)?.keys {
+                try SnapshotFile(decrypting: file, as: backup.name, with: keys, beside: sibling)
+            } else {
+                try SnapshotFile(file)
+            }
+        try snapshot.checkIntegrity(isQuiet: false)
+        guard asNewest, try snapshot.hadArchive() else { return snapshot }
+        throw .refused(
+            "the cluster of \(backup.path) had a continuous backup, and this place has no base of it: use the place "
+                + "that has. \(backup.remedy)")
     }
 
     /// Whether a flag's value names an archive rather than a file.
     package static func isArchive(_ text: String) -> Bool {
         text.contains("://") || InputFile.isDirectory(text)
+    }
+}
+
+extension SnapshotFile {
+    fileprivate func hadArchive() throws(CommandError) -> Bool {
+        guard kind == .martlet else {
+            let store = try EtcdStore(file)
+            return try withFileErrors(path) { () throws(BoltError) in
+                try CarriedSettings(store.bolt).hadArchive
+            }
+        }
+        // An image takes a temporary file's name away, so it gets a handle of its own.
+        let image = try MartletImage(try SnapshotFile(path: file.reopeningPath).file)
+        return try withFileErrors(path) { () throws(StorageError) in
+            try ArchiveRecord(storedOn: image.connection).expectsArchive
+        }
     }
 }
 

@@ -34,6 +34,13 @@ package struct RecoveryRecord: FieldMessage {
 
     package static var empty: Self { Self() }
 
+    /// The fields that 0.11.0 writes too, which suffice for a restore.
+    fileprivate var essentials: RecoveryRecord {
+        RecoveryRecord(
+            timeline: timeline, config: config, keys: keys, ca: ca, caKeys: caKeys, flags: flags,
+            peerURLs: peerURLs)
+    }
+
     static func path(of timeline: UInt64) -> String { folder + timeline.idText }
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
@@ -87,6 +94,12 @@ package struct RecoveryFolder {
         }
     }
 
+    /// A folder that may only be written.
+    package init(unlisted store: any ArchiveStore) {
+        self.store = store
+        names = []
+    }
+
     /// The timelines that have a record, whatever its key.
     package var timelines: [UInt64] {
         names.compactMap { name in UInt64(name, radix: 16).flatMap { $0.idText == name ? $0 : nil }
@@ -131,7 +144,13 @@ package struct RecoveryFolder {
             try store.createFolder("")
             try store.createFolder(RecoveryRecord.folder)
             let path = RecoveryRecord.path(of: record.timeline)
-            try store.write(path, ArchiveFile.seal(record.encoded(), as: path))
+            do throws(ArchiveError) {
+                try store.write(path, ArchiveFile.seal(record.encoded(), as: path))
+            } catch .unavailable
+                where record.confirmedSecond == 0 && records.contains(record.essentials)
+            {
+                // A write-once bucket keeps the record from before an upgrade.
+            }
         }
         for old in records where record.config.replaces.contains(old.timeline.idText) {
             let name = Replacement(successor: record.timeline, replaced: old.timeline).noticeName

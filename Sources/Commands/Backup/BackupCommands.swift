@@ -2,7 +2,6 @@
 // Belongs here: the output and the exit status. Never here: reading the archive (Backup/Restore).
 
 internal import Backup
-internal import Bolt
 internal import Etcd
 internal import Formatting
 internal import Glibc
@@ -296,27 +295,12 @@ struct BackupCommands {
             _ = try catalog.records(for: state, isNamed: named.timeline != nil)
         }
         guard case .scheduled(let backup) = state.source else { return }
-        let snapshot = try catalog.snapshot(of: backup, beside: ScratchFile.systemSiblingPath)
-        try snapshot.checkIntegrity(isQuiet: false)
-        let hadArchive: Bool
+        let snapshot = try catalog.snapshot(
+            of: backup, asNewest: true, beside: ScratchFile.systemSiblingPath)
         switch snapshot.kind {
-        case .martlet:
-            let image = try MartletImage(snapshot.file)
-            try image.verify()
-            hadArchive = try withFileErrors(backup.path) { () throws(StorageError) in
-                try ArchiveRecord(storedOn: image.connection).expectsArchive
-            }
-        case .etcd:
-            let store = try EtcdStore(snapshot.file)
-            _ = try store.verify(isQuiet: false)
-            hadArchive = try withFileErrors(backup.path) { () throws(BoltError) in
-                try CarriedSettings(store.bolt).hadArchive
-            }
+        case .martlet: try MartletImage(snapshot.file).verify()
+        case .etcd: _ = try EtcdStore(snapshot.file).verify(isQuiet: false)
         }
-        guard hadArchive else { return }
-        throw .refused(
-            "\(backup.path) is intact, but its cluster has a continuous backup, and this place has no base of it"
-        )
     }
 
     /// Like `newest(in:)`, but gives the archive the RPO plus `graceSeconds` to catch up with a newer scheduled backup.

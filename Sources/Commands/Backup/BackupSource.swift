@@ -150,8 +150,9 @@ struct BackupSource {
         var isPlainNewer: Bool {
             guard let plain, let encrypted else { return plain != nil }
             guard let last = encrypted.chains.first else {
-                let second = plain.chains.first?.latestSecond ?? plain.ownBackups.last?.second
-                return second ?? 0 > encrypted.ownBackups.last?.second ?? 0
+                let second = max(
+                    plain.chains.first?.latestSecond ?? 0, plain.ownBackups.last?.second ?? 0)
+                return second > encrypted.ownBackups.last?.second ?? 0
             }
             // The encrypted archive's own search notices a plain scheduled backup with later changes.
             guard let chain = plain.chains.first else { return false }
@@ -170,8 +171,9 @@ struct BackupSource {
             try location.catalog(of: try location.encryptedStore(keys: keys), scheduled: scheduled)
         }
         contents.encrypted = encrypted.orNil.flatMap { $0.isEmpty ? nil : $0 }
-        let plain = Result { () throws(CommandError) in
-            try location.plainCatalog(scheduled: scheduled.filter { !$0.isEncrypted })
+        // A plain archive stays readable beside the encrypted one that has followed it.
+        let plain = Result { [isAlone = contents.chains.isEmpty] () throws(CommandError) in
+            try location.plainCatalog(scheduled: scheduled.filter { isAlone || !$0.isEncrypted })
         }
         contents.plain = plain.orNil.flatMap { $0.isEmpty ? nil : $0 }
         // The other kind is no substitute for scheduled backups whose folder of records cannot be read.
@@ -208,14 +210,17 @@ struct BackupSource {
         guard let catalog = contents.encrypted else { throw Self.lacksArchive(text, scheduled: []) }
         guard !keys.isEmpty else { throw Self.lacksKey(for: "the newest backup in \(text)") }
         // Unreadable files would be taken for corrupt ones, whereas a wrong key explains them all.
-        if let chain = catalog.chains.first, catalog.chains.allSatisfy({ $0.origin == nil }) {
+        guard catalog.chains.allSatisfy({ $0.origin == nil }) else { return catalog }
+        // Only the record is sure to be under the newest key, which the error should name.
+        if let timeline = catalog.timelines.first ?? catalog.ownBackups.last?.timeline,
+            catalog.recovery.records.isEmpty, catalog.recovery.timelines.contains(timeline)
+        {
+            _ = try catalog.record(of: timeline)
+        }
+        if let chain = catalog.chains.first {
             _ = try withArchiveErrors { () throws(ArchiveError) in
                 try chain.manifest(of: chain.bases[0], in: catalog.store)
             }
-        } else if catalog.chains.isEmpty, catalog.recovery.records.isEmpty,
-            let timeline = catalog.recovery.timelines.first
-        {
-            _ = try catalog.record(of: timeline)
         }
         return catalog
     }

@@ -47,6 +47,9 @@ struct ClusterArchiveCommands {
 
     private static let pollMicroseconds: UInt32 = 500_000
 
+    /// After this time, a command says what it is waiting for.
+    private static let noticeMilliseconds: UInt64 = 3000
+
     /// How long the last attempt may run after `--wait` has expired.
     private static let attemptMilliseconds: UInt64 = 10_000
 
@@ -188,6 +191,11 @@ struct ClusterArchiveCommands {
 
     private func takeBase() throws(CommandError) {
         let (archive, before) = try authorizedReports()
+        if let successor = before.compactMap(\.config?.successor).first(where: { $0 != 0 }) {
+            Console.warn(
+                "martlet: the cluster with the timeline \(successor.idText) has replaced this one, and restores still "
+                    + "choose it: see \"The lost cluster has come back\" in Troubleshooting.md")
+        }
         // Settings that should be in force, and are not, must not look as if they worked.
         let isInactive = before.contains {
             $0.config?.hasInheritedSettings == true || $0.config?.failure.isEmpty == false
@@ -277,8 +285,8 @@ struct ClusterArchiveCommands {
     private func requireArchive(_ reports: [MemberReport]) throws(CommandError) {
         guard !reports.contains(where: { $0.has(.archives) }) else { return }
         throw .refused(
-            "no member that responds has --martlet-backup-continuous, or the cluster setting backup-continuous. A "
-                + "restored cluster may need \"martlet backup resume\""
+            "no member that responds has continuous backup in force. If it is configured, \"martlet status\" says "
+                + "why. Scheduled backups are checked with \"martlet backup verify\""
         )
     }
 
@@ -332,12 +340,17 @@ struct ClusterArchiveCommands {
             watchdog.join()
         }
         var pause = Self.pollMicroseconds / 4
+        var notice: Tick? = MonotonicClock.now.advanced(milliseconds: Self.noticeMilliseconds)
         while true {
             do throws(CommandError) {
                 return try attempt()
             } catch .refused(let reason) {
                 guard MonotonicClock.now < deadline else {
                     throw .refused("after \(flags.text("wait")): \(reason)")
+                }
+                if let due = notice, MonotonicClock.now >= due {
+                    Console.warn("martlet: waiting for up to \(wait): \(reason)")
+                    notice = nil
                 }
                 usleep(pause)
                 pause = min(2 * pause, Self.pollMicroseconds)

@@ -236,7 +236,8 @@ final class HistorySession {
             return try state(of: try rebuild.run(to: target), at: target.revision, point, live)
         case .scheduled(let backup):
             let file = try PastDatabase.open(
-                try catalog.snapshot(of: backup, beside: sibling), for: bounds)
+                try catalog.snapshot(of: backup, asNewest: chosen.isNewest, beside: sibling),
+                for: bounds)
             if case .time(let second) = wanted?.kind {
                 try refuseDiscardedPeriod(of: file, at: second)
             }

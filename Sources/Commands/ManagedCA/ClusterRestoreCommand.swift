@@ -141,8 +141,8 @@ enum ClusterRestoreCommand {
             directory: host.dataDirectory, logFolder: nil, bump: try flags.bump())
         let inheritance = try Inheritance(from: lost, replaces: replaces)
         let losses = lost.losses(for: flagged, hosts: plan.hosts + shared, replaces: replaces)
-        Console.printLine(lost.description)
-        lost.state.printWarnings()
+        lost.describeState()
+        store.acceptsLostArchive = true
         Console.printLine("These do not come back:")
         for loss in losses + inheritance.losses { Console.printLine(RowText.line("  - \(loss)")) }
         if replaces {

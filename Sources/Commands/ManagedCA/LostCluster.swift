@@ -66,8 +66,20 @@ struct LostCluster {
                 + "Backup.md\(contents.encrypted == nil ? "" : older)")
     }
 
+    /// Prints the state, and the writes that it may lack.
+    func describeState() {
+        Console.printLine(description)
+        state.printWarnings()
+        guard state.isNewest, record.config.backup.values[.continuous]?.number == 1 else { return }
+        let bucket = record.config.backup.values[.bucket].map { " in \($0.text)" } ?? ""
+        Console.warn(
+            RowText.line(
+                "martlet: the cluster had a continuous backup\(bucket), which would have later writes, but \(place) has "
+                    + "no base of it"))
+    }
+
     /// The revision and the age of the state.
-    var description: String {
+    private var description: String {
         func age(_ second: Int64) -> String {
             let seconds = Double(WallClock.secondsSince1970 - second)
             return "\(CivilTime.text(second)), \(Units.duration(seconds: max(2, seconds))) ago"
@@ -77,8 +89,8 @@ struct LostCluster {
         case .scheduled(let backup):
             return "\(text) from the scheduled backup of \(age(backup.second))."
         case .archive(let target):
-            let chain = target.chain
-            let isNewest = target.revision == chain.end?.revision
+            let chain = catalog.ownChains(of: state.timeline).first ?? target.chain
+            let isNewest = target.chain.name == chain.name && target.revision == chain.end?.revision
             let last = chain.end.flatMap { $0.second > 0 ? $0.second : nil } ?? chain.latestSecond
             return
                 "\(text). \(isNewest ? "Its" : "That is not the newest: the timeline's") last change was made at "
@@ -112,9 +124,10 @@ struct LostCluster {
 
     // MARK: before a replacement
 
-    /// Throws if a member with the cluster's CA accepts a connection at one of its last addresses.
+    /// Throws if a member with the cluster's CA accepts a connection at one of the last addresses of any timeline.
     func checkDoesNotRespond() throws(CommandError) {
-        let urls = record.peerURLs.compactMap(EndpointURL.init(valid:))
+        let addresses = Set(record.peerURLs + catalog.recovery.records.flatMap(\.peerURLs))
+        let urls = addresses.sorted().compactMap(EndpointURL.init(valid:))
         let pins = record.ca.authorities.map(\.pin)
         let results = Parallel<Bool>.map(
             urls, until: MonotonicClock.nanoseconds + Self.connectNanoseconds

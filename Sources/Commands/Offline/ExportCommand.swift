@@ -20,7 +20,7 @@ enum ExportCommand {
                 SOURCE is the data directory of a stopped member, or a scheduled backup. For a running member,
                 use "etcdctl snapshot save" instead. All revisions, leases, users, roles and alarms are kept,
                 except a NOSPACE alarm that would clear automatically.
-                SOURCE can be the directory or s3://BUCKET/PREFIX of a continuous backup, with --to.
+                SOURCE can be a backup directory or s3://BUCKET/PREFIX, with --to.
                 SOURCE can also be k8s-dqlite or kine data, in any form that "martlet import" reads.
                 etcd's snapshot format cannot hold API v2 keys. --v2 writes them as JSON, in the format of
                 "GET /v2/keys?recursive=true", including hidden keys. With --v2, SOURCE can also be an etcd data
@@ -33,7 +33,7 @@ enum ExportCommand {
                 CommandFlag(
                     "to", default: "",
                     help:
-                        "The point of a continuous backup: \(HistoryPoint.acceptedFormats), or \"now\"."
+                        "The point in the backups: \(HistoryPoint.acceptedFormats), or \"now\"."
                 ),
                 ArchiveCatalog.timelineFlag, ImportCommand.logFolder,
             ] + BackupSource.flags + KineOptions.flags),
@@ -60,7 +60,7 @@ enum ExportCommand {
             })
         else {
             throw .usage(
-                "\(source) is a continuous backup: name a point with --to, such as --to=now")
+                "\(source) is a place for backups: name a point with --to, such as --to=now")
         }
         let isDirectory = InputFile.isDirectory(source)
         let member = isDirectory ? nil : try MemberDatabase.lock(source)
@@ -95,7 +95,8 @@ enum ExportCommand {
         switch state.source {
         case .archive(let target): try export(target, in: catalog, from: source, to: path)
         case .scheduled(let backup):
-            try export(try catalog.snapshot(of: backup, beside: path), from: backup.path, to: path)
+            let snapshot = try catalog.snapshot(of: backup, asNewest: state.isNewest, beside: path)
+            try export(snapshot, from: backup.path, to: path)
         }
         Console.printLine("for \"etcdutl snapshot restore\", \(RevisionBump.advice)")
     }

@@ -20,6 +20,8 @@ struct StorePlan {
     var output = OutputFormat.text
     /// Further numbers that become part of the cluster ID.
     var salt: [UInt64] = []
+    /// Whether the operator has been told that a scheduled backup may be older than the cluster's archive.
+    var acceptsLostArchive = false
     /// The restored state of a place, for the JSON output.
     var point = JSON.null
     /// Changes the tables last.
@@ -75,9 +77,8 @@ extension StorePlan {
                 try meta.set(.parentTimeline, to: Int64(bitPattern: backup.timeline))
                 try meta.set(.parentRevision, to: backup.revision)
             }
-            let snapshot = try catalog.snapshot(of: backup, beside: directory)
-            try snapshot.checkIntegrity(isQuiet: false)
-            try make(of: snapshot)
+            let asNewest = state.isNewest && !acceptsLostArchive
+            try make(of: try catalog.snapshot(of: backup, asNewest: asNewest, beside: directory))
         }
     }
 

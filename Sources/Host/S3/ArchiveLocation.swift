@@ -73,8 +73,9 @@ package struct ArchiveLocation {
     /// Lists the plain backups; their archive is in its folder, or at the location itself.
     package func plainCatalog(scheduled: [ScheduledBackup]) throws(CommandError) -> ArchiveCatalog {
         let nested = try catalog(of: store(Self.folder), scheduled: scheduled)
-        guard nested.isEmpty, !isEncryptedFolder else { return nested }
-        return try catalog(of: store(""), scheduled: scheduled)
+        guard nested.chains.isEmpty, !isEncryptedFolder else { return nested }
+        let itself = try catalog(of: store(""), scheduled: scheduled)
+        return itself.chains.isEmpty ? nested : itself
     }
 
     package func catalog(of store: any ArchiveStore, scheduled: [ScheduledBackup])

@@ -15,7 +15,12 @@ internal import Storage
 
 extension Backups {
     /// Makes the requests that backups to a bucket need, with objects of its own; returns why one has failed.
-    func probe(_ settings: BackupSettings, isEncrypted: Bool, stopping: StopSignal) -> String? {
+    ///
+    /// - Parameter isNew: false if the backups have used the bucket with this key before. Scheduled ones then go on even
+    ///   if their recovery record cannot be replaced, which `martlet status` reports once that matters.
+    func probe(_ settings: BackupSettings, isEncrypted: Bool, isNew: Bool, stopping: StopSignal)
+        -> String?
+    {
         do {
             guard var bucket = try settings.openBucket(partBytes: 0) else { return nil }
             bucket.failsFast = true
@@ -28,9 +33,11 @@ extension Backups {
                 defer { _ = Result { try place.remove(folder + name) } }
                 _ = try place.read(folder + name)
                 _ = try place.list(folder, after: "", before: nil)
-                if case .failure(let error) = Result(catching: {
-                    try place.write(folder + name, [1])
-                }) {
+                if settings.isContinuous || isNew,
+                    case .failure(let error) = Result(catching: {
+                        try place.write(folder + name, [1])
+                    })
+                {
                     return
                         "continuous and encrypted backups must replace objects below \(folder), which a write-once "
                         + "bucket refuses: \(error)"

@@ -108,7 +108,9 @@ final class RecoveryThread: @unchecked Sendable {
                 if record == nil { last.record = nil }
                 if record != last.record || MonotonicClock.now >= last.due {
                     // A bucket that only accepts uploads would fail each retry for a plain record.
-                    let isDone = visitPlaces(current, record) || !isEncrypted
+                    let isDone =
+                        visitPlaces(current, record, isChanged: record != last.record)
+                        || !isEncrypted
                     let pause = isDone ? Self.checkMilliseconds : Self.retryMilliseconds
                     last = (record, MonotonicClock.now.advanced(milliseconds: pause))
                 } else if record == nil {
@@ -161,7 +163,9 @@ final class RecoveryThread: @unchecked Sendable {
     }
 
     /// Looks for a successor, and then writes `record` if there is one; returns whether all places have responded.
-    private func visitPlaces(_ state: ClusterRecords.State, _ record: RecoveryRecord?) -> Bool {
+    private func visitPlaces(
+        _ state: ClusterRecords.State, _ record: RecoveryRecord?, isChanged: Bool
+    ) -> Bool {
         var folders: [RecoveryFolder] = []
         var successors: [UInt64] = []
         var failure: ArchiveError? = nil
@@ -172,6 +176,8 @@ final class RecoveryThread: @unchecked Sendable {
                 folders.append(folder)
             } catch {
                 failure = error
+                // Plain scheduled backups need no permission to list, and their record has no keys to lose.
+                if !isEncrypted, isChanged { folders.append(RecoveryFolder(unlisted: place)) }
             }
         }
         guard !worker.stopping.isTriggered else { return true }
@@ -184,6 +190,7 @@ final class RecoveryThread: @unchecked Sendable {
             noteWrite(of: nil, failure: nil)
             return failure == nil
         }
+        if !isEncrypted { failure = nil }
         for folder in folders {
             do throws(ArchiveError) { try folder.write(record) } catch { failure = error }
         }

@@ -173,11 +173,13 @@ extension ConfigKeeper: ConfigPreparer {
             )
         }
         let isEncrypted = new.hasKey || !flags.backup.keyFile.isEmpty
+        let isNew = isNewKey || !change.resumes && new.values[.bucket] != old.values[.bucket]
         let failures = Parallel<String>.map(
             [settings], until: MonotonicClock.nanoseconds + Self.probeNanoseconds
         ) {
             [backups, stopping = worker.stopping] settings in
-            backups.probe(settings, isEncrypted: isEncrypted, stopping: stopping) ?? ""
+            backups.probe(settings, isEncrypted: isEncrypted, isNew: isNew, stopping: stopping)
+                ?? ""
         }
         let failure = failures[0] ?? "the bucket does not respond"
         guard failure.isEmpty else { throw .refused(failure) }
