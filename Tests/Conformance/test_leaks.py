@@ -186,6 +186,8 @@ def test_a_rotation_does_not_wait_for_a_host_that_a_recovery_has_dropped(managed
     survivor.member.stop()
     survivor.run("recover", f"--data-dir={survivor.folder / 'member'}", "--yes")
     survivor.start()
+    survivor.refused("ca", "rotate", "--clients-updated", saying="would be locked out: n1")
+    survivor.run("ca", "rotate")
     survivor.refused("ca", "rotate", "--clients-updated", "--wait=20s", saying="n1 had the present CA's key and left")
     assert survivor.document("ca", "status")["rotation"] == "none"
 
@@ -194,7 +196,8 @@ def test_a_rotation_waits_for_a_host_that_has_joined_and_not_started(managed):
     [first], late = managed.cluster(1), managed.host()
     first.run("ca", "rotate")
     late.run(*first.invite(), *late.own)
-    first.refused("ca", "rotate", "--clients-updated", "--wait=2s", saying="n2")
+    for _ in range(2):
+        first.refused("ca", "rotate", "--clients-updated", saying="would be locked out: n2")
     late.start()
     first.run("ca", "rotate", "--clients-updated")
 

@@ -64,9 +64,9 @@ enum RotateCommand {
             try replaceKeys(after: before, by: client, until: deadline)
             try checkHasNoRecoveryKey(flags)
         }
-        response = try client.call(
-            isConfirmed && before.phase == .awaitingClients ? .confirmClients : .rotate
-        ) {
+        let confirms = isConfirmed && before.phase != .trusting
+        if confirms { try checkAllAreMembers(response) }
+        response = try client.call(confirms ? .confirmClients : .rotate) {
             $0.name = before.authorities.first?.pin ?? ""
             $0.hasNewKeys = true
         }
@@ -134,6 +134,18 @@ enum RotateCommand {
                 failure = error
             }
         }
+    }
+
+    /// Only the operator knows whether a host that is no member, as after a recovery, will come back.
+    private static func checkAllAreMembers(_ response: CAResponse) throws(CommandError) {
+        let members = response.members.map(\.hostName)
+        let absent = response.record.hosts.map(\.name).filter { !members.contains($0) }
+        guard !absent.isEmpty else { return }
+        throw .refused(
+            RowText.line(
+                "these hosts are no members now, and would be locked out: \(absent.joined(separator: ", ")). Start "
+                    + "them and repeat this command. If they are gone, first run \"martlet ca rotate\" without flags"
+            ))
     }
 
     private static func checkUpgraded(_ survey: Survey) throws(CommandError) {

@@ -46,7 +46,7 @@ extension CARecord {
             forget { !members.contains($0.name) }
             beginKeyRound(now: request.now)
         case .rotate: try rotate(request, members: members)
-        case .confirmClients: try confirmClients(now: request.now, members: members)
+        case .confirmClients: try confirmClients(now: request.now)
         case .acknowledge: hosts = hosts(after: request.host)
         default: return
         }
@@ -210,7 +210,9 @@ extension CARecord {
             throw CARefusal("the members are still replacing their keys", isTransient: true)
         }
         // A host that is no member must neither get the new key, nor hold the rotation up.
-        if begins || !awaited(members: members).isEmpty { forget { !members.contains($0.name) } }
+        if begins || phase != .steady || !awaited(members: members).isEmpty {
+            forget { !members.contains($0.name) }
+        }
         guard begins else { return }
         // A holder of the old key could have created the tokens, or have received them from a joiner.
         authorities = [authorities[0], next]
@@ -229,7 +231,7 @@ extension CARecord {
         clients.filter { $0.stored != authorities.last?.pin && $0.expires > now }.map(\.name)
     }
 
-    private mutating func confirmClients(now: Int64, members: [String]) throws(CARefusal) {
+    private mutating func confirmClients(now: Int64) throws(CARefusal) {
         guard phase != .trusting else {
             throw CARefusal("not all members trust the new CA yet: run \"martlet ca rotate\"")
         }
@@ -243,8 +245,6 @@ extension CARecord {
                 "these clients would be locked out: \(late.joined(separator: ", ")). Run \"martlet ca renew\" "
                     + "with the folder of each, or withdraw it")
         }
-        // A host that a recovery has dropped would never switch, unlike one that has joined and not yet started.
-        forget { !members.contains($0.name) && !$0.holds.isEmpty }
         // The tokens pin the old CA.
         phase = .switching
         tokens = []

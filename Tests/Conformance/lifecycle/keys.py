@@ -201,6 +201,9 @@ def finish_rotation(world: World) -> None:
             restart_application(world, application)
     host = world.any_member()
     done = world.attempt(host, "ca", "rotate", "--clients-updated")
+    if "If they are gone" in done.stderr:
+        world.must(host, "ca", "rotate")
+        done = world.run(host, "ca", "rotate", "--clients-updated")
     # If a host has left meanwhile, the command finishes, and asks for another rotation.
     state = world.document(host, "ca", "status")
     if state["rotation"] != "none" or not state["exposed_to"]:
