@@ -61,7 +61,8 @@ extension Survey {
         let off = "If it needs none, as after a test restore, run \"martlet backup off\"."
         return Finding(
             .archive, impact: .risk,
-            summary: "This cluster was restored, and its backups have not been resumed.",
+            summary:
+                "This cluster was restored or bootstrapped again, and its backups have not been resumed.",
             evidence: [
                 config.hasInheritedSettings
                     ? "It has the original's backup settings, which are inactive."

@@ -121,7 +121,12 @@ enum ConfigCommands {
                     "This cluster is a copy, and \(place) has the backups of the original. Restores from there may "
                         + "then need --timeline, or return this copy.")
             } else if credentials != nil {
-                consequences += try otherClusters(in: place, besides: record, flags)
+                // The members report a bucket that cannot be read.
+                let source = try BackupSource(flags, allowsPlain: true)
+                if case .success(let contents) = Result(catching: { try source.contents(of: place) }
+                ) {
+                    consequences += otherClusters(in: contents, at: place, besides: record)
+                }
             }
         }
         try ConfigClient.confirm(consequences, flags)
@@ -160,15 +165,10 @@ enum ConfigCommands {
         }
     }
 
-    /// A warning if a bucket has another cluster's backups; the members report one that cannot be read.
-    private static func otherClusters(
-        in place: String, besides record: ConfigRecord, _ flags: CommandFlags
-    )
-        throws(CommandError) -> [String]
-    {
-        let source = try BackupSource(flags, allowsPlain: true)
-        guard case .success(let contents) = Result(catching: { try source.contents(of: place) })
-        else { return [] }
+    /// A warning if a bucket has another cluster's backups.
+    static func otherClusters(
+        in contents: BackupSource.Contents, at place: String, besides record: ConfigRecord
+    ) -> [String] {
         let timelines =
             contents.chains.map(\.name.timeline)
             + contents.scheduled.map(\.timeline).filter { $0 != 0 }

@@ -128,7 +128,11 @@ enum EncryptionCommands {
                 "The original's last scheduled backup there is of \(Units.time(seconds: $0))."
             },
         ]
-        try ConfigClient.confirm(lines.compactMap { $0 }, flags)
+        var consequences = lines.compactMap { $0 }
+        if let place, let listing, record.ancestors.isEmpty {
+            consequences += ConfigCommands.otherClusters(in: listing, at: place, besides: record)
+        }
+        try ConfigClient.confirm(consequences, flags)
         if let place, let listing {
             try source.checkNobodyWrites(
                 after: listing, to: place, by: inherited, besides: record.timeline)

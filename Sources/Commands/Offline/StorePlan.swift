@@ -71,11 +71,11 @@ extension StorePlan {
         case .archive(let target): try make(of: target, in: catalog)
         case .scheduled(let backup):
             amend = { [amend] (connection) throws(StorageError) in
-                try amend(connection)
                 // A snapshot in etcd's format has no timeline.
                 let meta = MetaTable(connection: connection)
                 try meta.set(.parentTimeline, to: Int64(bitPattern: backup.timeline))
                 try meta.set(.parentRevision, to: backup.revision)
+                try amend(connection)
             }
             let asNewest = state.isNewest && !acceptsLostArchive
             try make(of: try catalog.snapshot(of: backup, asNewest: asNewest, beside: directory))

@@ -94,9 +94,11 @@ extension ConfigRecord {
     /// The record of a restored cluster, with the settings of a copy as its paused ones if those are newer.
     package func inheriting(_ copy: SettingsCopy) -> ConfigRecord {
         let source = copy.timeline.idText
+        // A cluster without ancestors was bootstrapped empty, perhaps by accident, and so replaces no other.
+        let isRelated = copy.timeline != 0 && !ancestors.isEmpty
         let isNewer =
-            if copy.timeline == 0 {
-                inherited.values.isEmpty
+            if !isRelated {
+                inherited.values.isEmpty && copy.timeline != timeline
             } else if ancestors.contains(source) {
                 ancestors.last == source && copy.generation > generation
             } else {
@@ -107,9 +109,9 @@ extension ConfigRecord {
         record.inherited.values = copy.values
         record.inherited.credentials = copy.credentials
         // The cluster that the copy is of is replaced too, once the backups are resumed.
-        if copy.timeline != 0, !ancestors.contains(source) {
+        if isRelated, !ancestors.contains(source) {
             record.ancestors = ancestors.suffix(Self.ancestorsMax - 1)
-            record.ancestors.insert(source, at: max(0, record.ancestors.count - 1))
+            record.ancestors.insert(source, at: record.ancestors.count - 1)
         }
         // A command that has read the older settings must start over.
         record.generation = max(generation, copy.generation) + 1

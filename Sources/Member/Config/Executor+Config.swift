@@ -8,9 +8,13 @@ package import Storage
 extension ConfigRecord {
     /// Reads the record from a database, as the database's present timeline has to see it.
     package init(storedOn connection: Connection) throws(StorageError) {
+        let meta = MetaTable(connection: connection)
         let timeline = try StoreTimeline(storedOn: connection)?.id ?? 0
-        let stored = try MetaTable(connection: connection).bytes(.config).flatMap(Self.init(valid:))
-        self = stored ?? .with { $0.timeline = timeline }
+        let parent = UInt64(bitPattern: try meta.value(.parentTimeline) ?? 0)
+        // Without a row, the record is the empty one of the timeline that the database has come from.
+        self =
+            try meta.bytes(.config).flatMap(Self.init(valid:))
+            ?? .with { $0.timeline = parent == 0 ? timeline : parent }
         if self.timeline != timeline { self = inheritedBy(timeline) }
     }
 

@@ -152,6 +152,10 @@ private struct ConfigModel {
             #expect(record.backup == .empty && record.inheriting(copy) == record)
             #expect(!isNewer || record.ancestors.contains(timeline.idText))
         }
+        let copy = SettingsCopy(values: values("copy"), timeline: 2)
+        let bootstrapped = ConfigRecord.with { $0.timeline = 3 }.inheriting(copy)
+        #expect(bootstrapped.inherited.values == copy.values && bootstrapped.ancestors.isEmpty)
+        #expect(bootstrapped.inheriting(copy) == bootstrapped)
     }
 
     #if SIMULATION
