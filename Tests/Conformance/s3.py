@@ -103,7 +103,7 @@ class Request(BaseHTTPRequestHandler):
             bucket.uploads.pop(upload)
             self.answer(204)
         elif "uploads" in query:
-            bucket.uploads[upload := f"upload/{len(bucket.requests)}="] = {}
+            bucket.uploads[upload := f"upload/{len(bucket.steps)}="] = {}
             self.answer(200, f"<InitiateMultipartUploadResult><UploadId>{upload}</UploadId>"
                              "</InitiateMultipartUploadResult>")
         elif "partNumber" in query:

@@ -66,6 +66,23 @@ def test_a_file_from_before_the_settings_gets_those_of_the_host(managed):
 
 @pytest.mark.cluster
 @pytest.mark.netns
+def test_a_cluster_that_was_bootstrapped_again_keeps_the_settings_and_replaces_nothing(managed):
+    [host] = managed.cluster(1)
+    with bucket_for(managed) as bucket:
+        back_up(host, bucket)
+        host.run("backup", "check")
+        host.member.kill()
+        shutil.rmtree(host.folder / "member")
+        host.member.start()
+        wait_until(lambda: host.run("bootstrap", status=None).returncode == 0, "the bootstrap", interval=0.5)
+        host.await_service()
+        assert "the backups of another cluster" in host.run("backup", "resume", "--yes").stderr
+        wait_until(lambda: "unrelated timelines" in host.run("backup", "verify", PLACE, status=None).stderr,
+                   "a restore refuses to choose", interval=0.5)
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
 def test_a_rehearsal_ignores_flags_that_name_its_bucket_and_a_replacement_takes_another_key(managed):
     [old] = managed.cluster(1)
     with Store(managed, "bucket") as store:
@@ -111,6 +128,8 @@ def test_a_write_once_bucket_is_refused_only_for_what_it_cannot_do(managed):
         host.run("backup", "now")
         assert any(name.endswith(".db") for name in store.objects)
         host.run("export", PLACE, "--to=now", f"--output={managed.folder}/export.db")
+        host.run("backup", "verify", PLACE)
+        host.run("snapshot", "restore", f"--from={PLACE}", f"--data-dir={managed.folder}/restored")
         host.refused("backup", "encrypt", saying="write-once")
 
 

@@ -92,6 +92,8 @@ def test_a_second_attempt_finds_a_later_backup_of_the_first_timeline(tmp_path):
     assert f"up to revision {late}" in chosen(tmp_path)["warnings"][0]
     with restored(tmp_path, f"--to={late}") as client:
         assert contents(client) == {b"/a": b"late"}
+    refused("snapshot", "restore", f"--from={tmp_path}", f"--to={10**9}", f"--data-dir={tmp_path}/new",
+            saying=f"pass --to={early}, or --timeline")
 
 
 def test_a_rollback_is_named_until_a_backup_is_requested_after_it(tmp_path):

@@ -101,6 +101,14 @@ extension ArchiveCatalog {
                     ordered.first { $0.compare(to: kind) >= 0 } ?? ordered[ordered.count - 1])
             }
             guard let backup = ordered.last(where: { $0.compare(to: kind) <= 0 }) else { continue }
+            guard
+                backup.revision <= limit || backup != ordered.last || backup.compare(to: kind) == 0
+            else {
+                throw .refused(
+                    "that point may be of timeline \(newest.idText), which has no backup so early, and lacks the "
+                        + "writes in \(backup.path): pass --to=\(limit), or --timeline=\(timeline.idText)"
+                )
+            }
             var state = ChosenState(backup)
             if backup.compare(to: kind) < 0 {
                 state.warnings.append(

@@ -147,9 +147,9 @@ package struct RecoveryFolder {
             do throws(ArchiveError) {
                 try store.write(path, ArchiveFile.seal(record.encoded(), as: path))
             } catch .unavailable
-                where record.confirmedSecond == 0 && records.contains(record.essentials)
+                where records.map(\.essentials).contains(record.essentials)
             {
-                // A write-once bucket keeps the record from before an upgrade.
+                // A write-once bucket keeps its first record.
             }
         }
         for old in records where record.config.replaces.contains(old.timeline.idText) {

@@ -118,7 +118,7 @@ package struct ArchiveLocation {
         -> InputFile
     {
         guard let bucket else { return try InputFile(backup.path) }
-        let target = try ScratchFile(for: backup.path, beside: sibling)
+        let target = try ScratchFile(for: backup.path, beside: sibling, keepsName: true)
         try bucket.download(backup.name) { (part, offset) throws(CommandError) in
             try target.write(part, at: offset)
         }

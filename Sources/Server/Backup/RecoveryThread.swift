@@ -177,7 +177,9 @@ final class RecoveryThread: @unchecked Sendable {
             } catch {
                 failure = error
                 // Plain scheduled backups need no permission to list, and their record has no keys to lose.
-                if !isEncrypted, isChanged { folders.append(RecoveryFolder(unlisted: place)) }
+                if !isEncrypted, isChanged || hasFailed {
+                    folders.append(RecoveryFolder(unlisted: place))
+                }
             }
         }
         guard !worker.stopping.isTriggered else { return true }
