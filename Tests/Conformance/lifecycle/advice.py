@@ -78,7 +78,9 @@ def follow(world: World, finding: Finding, client: str | None = None) -> None:
 def applies(world: World, sentence: str, names: list[str]) -> bool:
     """Whether the condition holds with which a sentence begins."""
     if re.search(r"(?i)\bexpired\b", sentence):
-        return any(world.days_left(each.stored) <= 0 for each in world.applications if each.name in names)
+        # One that was withdrawn for its expiry is still reported, until its name connects with a new certificate.
+        valid = {each.name for each in world.applications if world.days_left(each.stored) > 0}
+        return not valid.issuperset(names)
     return not re.search(r"needs none|no longer wanted|permanently lost|martlet init", sentence)
 
 

@@ -6,6 +6,7 @@ Belongs here: the manual's steps for them, and which keys they retire. Never her
 from __future__ import annotations
 
 import math
+import time
 from functools import cache
 from pathlib import Path
 from subprocess import run
@@ -242,6 +243,7 @@ def months(world: World) -> None:
         world.expect("2: members renew their certificates after half a year", lambda: [
             f"{host.name}: {stem}.pem" for host in world.up() for stem in ("member", "admin")
             if world.days_left(Identity.read(host.pki, stem)) < 170], is_fatal=True)
+        time.sleep(1)  # A member looks at its renewed files once per second, in which no further months may pass.
     renew_daily(world)
     for application in world.applications:
         if world.random.random() < 0.4:
