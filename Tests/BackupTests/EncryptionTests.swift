@@ -90,7 +90,7 @@ import Testing
         let volume = ModelPlace.Volume(ModelTime())
         let old = EncryptedArchive(volume, keys: [try RecoveryKey()])
         func successors(of timeline: UInt64, for reader: EncryptedArchive) throws -> [UInt64] {
-            try Ancestry([], try RecoveryFolder(reader)).successors(of: timeline)
+            try Ancestry(folder: try RecoveryFolder(reader)).successors(of: timeline)
         }
         try RecoveryFolder(old).write(.with { $0.timeline = 1 })
         let new = EncryptedArchive(volume, keys: [try RecoveryKey()] + old.keys)

@@ -219,7 +219,9 @@ import Testing
     func backups() {
         let scheduled = Metrics(identity: identity, methods: [], level: .basic, makesBackups: true)
         #expect(lines(scheduled).contains("martlet_backup_last_success_timestamp_seconds 0"))
-        #expect(!lines(make()).contains { $0.contains("martlet_backup") })
+        #expect(
+            lines(make()).filter { $0.hasPrefix("martlet_backup") } == ["martlet_backup_inactive 0"]
+        )
     }
 
     // Without this, it is timed until this member leads again, which may be months later.

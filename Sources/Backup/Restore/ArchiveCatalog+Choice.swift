@@ -74,7 +74,7 @@ extension ArchiveCatalog {
         throws(CommandError) -> ChosenState
     {
         let state = try find(point, on: named, for: purpose)
-        // Whoever looks up the past of a given timeline gives up nothing.
+        // A look at the past of a given timeline gives up no writes.
         if case .lookUp = purpose, named != nil { return state }
         return namingOmissions(of: state)
     }

@@ -79,7 +79,9 @@ package struct ArchiveCatalog {
         chains = all.filter { !$0.bases.isEmpty }.newestFirst
         chainsWithoutBase = all.filter { $0.bases.isEmpty }
         self.recovery = recovery
-        ancestry = try withArchiveErrors { () throws(ArchiveError) in try Ancestry(all, recovery) }
+        ancestry = try withArchiveErrors { () throws(ArchiveError) in
+            try Ancestry(chains: all, folder: recovery)
+        }
     }
 
     /// Lists the archive again, keeping the list of scheduled backups.

@@ -23,7 +23,7 @@ package struct Ancestry {
     }
 
     /// What the manifests and the recovery records say; only the records cover timelines without an archive.
-    package init(_ chains: [ArchiveChain], _ folder: RecoveryFolder) throws(ArchiveError) {
+    package init(chains: [ArchiveChain] = [], folder: RecoveryFolder) throws(ArchiveError) {
         self.init(chains)
         replacements = try folder.replacements()
         families += replacements.map { [$0.successor, $0.replaced] }

@@ -107,27 +107,7 @@ struct ClusterArchiveCommands {
             guard case .archive(let target) = state.source else {
                 throw BackupSource.lacksArchive(location, scheduled: catalog.scheduled)
             }
-            guard target.chain.name.timeline == record.timeline else {
-                throw .refused(
-                    "a restore from \(location) would return timeline \(target.chain.name.timeline.idText), and this "
-                        + "cluster has \(record.timeline.idText)")
-            }
-            guard target.chain.end?.index ?? 0 >= record.index else {
-                throw .refused(
-                    "the change has not reached \(location), which ends at revision \(target.revision)"
-                )
-            }
-            // Check the chain too: a copy of the cluster has the same timeline, and may have a longer log.
-            let writers = try writers()
-            guard writers.contains(where: { $0.chain == target.chain.name.text }) else {
-                throw .refused(
-                    "a restore from \(location) would return "
-                        + "the chain \(target.chain.name.text), which this cluster does "
-                        + "not write. Run \"martlet backup now\", and check again")
-            }
-            guard writers.contains(where: { $0.index >= record.index }) else {
-                throw .refused("no member has archived the change")
-            }
+            try checkIsArchived(record, in: target, at: location)
             if catalog.isEncrypted {
                 try checkIsCurrent(
                     try catalog.records(for: state, isNamed: false).record, before.reports)
@@ -158,6 +138,33 @@ struct ClusterArchiveCommands {
             ("chain", JSON(target.chain.name.text)), ("revision", JSON(target.revision)),
             ("archived_after_ms", JSON(milliseconds)),
         ])
+    }
+
+    /// Throws unless this cluster has written the change of `record` to the chain that a restore would use.
+    private func checkIsArchived(
+        _ record: ArchiveRecord, in target: ArchiveTarget, at location: String
+    ) throws(CommandError) {
+        guard target.chain.name.timeline == record.timeline else {
+            throw .refused(
+                "a restore from \(location) would return timeline \(target.chain.name.timeline.idText), and this "
+                    + "cluster has \(record.timeline.idText)")
+        }
+        guard target.chain.end?.index ?? 0 >= record.index else {
+            throw .refused(
+                "the change has not reached \(location), which ends at revision \(target.revision)"
+            )
+        }
+        // Check the chain too: a copy of the cluster has the same timeline, and may have a longer log.
+        let writers = try writers()
+        guard writers.contains(where: { $0.chain == target.chain.name.text }) else {
+            throw .refused(
+                "a restore from \(location) would return "
+                    + "the chain \(target.chain.name.text), which this cluster does "
+                    + "not write. Run \"martlet backup now\", and check again")
+        }
+        guard writers.contains(where: { $0.index >= record.index }) else {
+            throw .refused("no member has archived the change")
+        }
     }
 
     /// Throws if a restore with a recovery record would undo a change of the CA or of the settings.

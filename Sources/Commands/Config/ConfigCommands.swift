@@ -116,18 +116,8 @@ enum ConfigCommands {
                     + "first, with --send-credentials for another access key.")
         }
         if let place = changes[.bucket]??.text, place != record.backup.values[.bucket]?.text {
-            if record.originalPlaces.contains(place) {
-                consequences.append(
-                    "This cluster is a copy, and \(place) has the backups of the original. Restores from there may "
-                        + "then need --timeline, or return this copy.")
-            } else if credentials != nil {
-                // The members report a bucket that cannot be read.
-                let source = try BackupSource(flags, allowsPlain: true)
-                if case .success(let contents) = Result(catching: { try source.contents(of: place) }
-                ) {
-                    consequences += otherClusters(in: contents, at: place, besides: record)
-                }
-            }
+            consequences += try owners(
+                of: place, isReadable: credentials != nil, besides: record, flags)
         }
         try ConfigClient.confirm(consequences, flags)
         try client.change(secrets: .with { $0.credentials = [credentials?.text].compactMap { $0 } })
@@ -163,6 +153,25 @@ enum ConfigCommands {
                     "martlet: each scheduled backup is uploaded too, and Martlet never deletes those. Add a lifecycle "
                         + "rule that expires only \(place.text)martlet-*: see S3.md"))
         }
+    }
+
+    /// The warnings about a new bucket that is in use; the members report one that cannot be read.
+    private static func owners(
+        of place: String, isReadable: Bool, besides record: ConfigRecord, _ flags: CommandFlags
+    )
+        throws(CommandError) -> [String]
+    {
+        guard !record.originalPlaces.contains(place) else {
+            return [
+                "This cluster is a copy, and \(place) has the backups of the original. Restores from there may then "
+                    + "need --timeline, or return this copy."
+            ]
+        }
+        guard isReadable else { return [] }
+        let source = try BackupSource(flags, allowsPlain: true)
+        guard case .success(let contents) = Result(catching: { try source.contents(of: place) })
+        else { return [] }
+        return otherClusters(in: contents, at: place, besides: record)
     }
 
     /// A warning if a bucket has another cluster's backups.

@@ -145,22 +145,7 @@ enum ClusterRestoreCommand {
         store.acceptsLostArchive = true
         Console.printLine("These do not come back:")
         for loss in losses + inheritance.losses { Console.printLine(RowText.line("  - \(loss)")) }
-        if replaces {
-            try lost.checkDoesNotRespond()
-            if lost.record.ca.authorities.map(\.pin) != lost.heir.ca.authorities.map(\.pin) {
-                Console.warn(
-                    "This brings back the CA of that timeline. The later timeline \(lost.heir.timeline.idText) has "
-                        + "another: unless that was a copy, run \"martlet ca rotate\", and issue certificates again."
-                )
-            }
-            try ConfigClient.confirm(
-                [
-                    "Its members do not respond, but they may only be cut off. If they come back, two clusters will "
-                        + "accept your applications' writes. Confirm that the old cluster is gone permanently."
-                ], flags)
-            try source.checkNobodyWrites(
-                after: lost.contents, to: lost.place, by: lost.record.config.backup)
-        }
+        if replaces { try confirmReplacement(of: lost, source, flags) }
         // No other restore, even of the same state at the same address, may get this cluster's ID.
         store.salt = [.random(in: 0 ... .max)]
         store.amend = inheritance.config.write
@@ -187,6 +172,25 @@ enum ClusterRestoreCommand {
                 : "This copy has a CA of its own, and does not write to \(RowText.line(lost.place)). It makes no "
                     + "backups until you run \"martlet backup encrypt\" with --rotate or --off."
         )
+    }
+
+    private static func confirmReplacement(
+        of lost: LostCluster, _ source: BackupSource, _ flags: CommandFlags
+    ) throws(CommandError) {
+        try lost.checkDoesNotRespond()
+        if lost.record.ca.authorities.map(\.pin) != lost.heir.ca.authorities.map(\.pin) {
+            Console.warn(
+                "This brings back the CA of that timeline. The later timeline \(lost.heir.timeline.idText) has "
+                    + "another: unless that was a copy, run \"martlet ca rotate\", and issue certificates again."
+            )
+        }
+        try ConfigClient.confirm(
+            [
+                "Its members do not respond, but they may only be cut off. If they come back, two clusters will "
+                    + "accept your applications' writes. Confirm that the old cluster is gone permanently."
+            ], flags)
+        try source.checkNobodyWrites(
+            after: lost.contents, to: lost.place, by: lost.record.config.backup)
     }
 
     private static func keepCA(

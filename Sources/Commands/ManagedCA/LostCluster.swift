@@ -74,8 +74,8 @@ struct LostCluster {
         let bucket = record.config.backup.values[.bucket].map { " in \($0.text)" } ?? ""
         Console.warn(
             RowText.line(
-                "martlet: the cluster had a continuous backup\(bucket), which would have later writes, but \(place) has "
-                    + "no base of it"))
+                "martlet: the cluster had a continuous backup\(bucket), which would have later writes, but \(place) "
+                    + "has no base of it"))
     }
 
     /// The revision and the age of the state.

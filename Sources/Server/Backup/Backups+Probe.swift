@@ -16,8 +16,8 @@ internal import Storage
 extension Backups {
     /// Makes the requests that backups to a bucket need, with objects of its own; returns why one has failed.
     ///
-    /// - Parameter isNew: false if the backups have used the bucket with this key before. Scheduled ones then go on even
-    ///   if their recovery record cannot be replaced, which `martlet status` reports once that matters.
+    /// - Parameter isNew: false if the backups have used the bucket with this key before. Scheduled ones then go on
+    ///   even if their recovery record cannot be replaced, which `martlet status` reports once that matters.
     func probe(_ settings: BackupSettings, isEncrypted: Bool, isNew: Bool, stopping: StopSignal)
         -> String?
     {

@@ -172,7 +172,7 @@ final class RecoveryThread: @unchecked Sendable {
         for place in places {
             do throws(ArchiveError) {
                 let folder = try RecoveryFolder(place)
-                successors += try Ancestry([], folder).successors(of: state.config.timeline)
+                successors += try Ancestry(folder: folder).successors(of: state.config.timeline)
                 folders.append(folder)
             } catch {
                 failure = error
@@ -204,7 +204,7 @@ final class RecoveryThread: @unchecked Sendable {
         let before = found.withLock { exchange(&$0.successor, with: successor) }
         guard successor != 0, successor != before else { return }
         logger.error(
-            "a restored cluster has replaced this one, which stops its backups; stop one of the two",
+            "a restored cluster has replaced this one, so stop one of the two",
             metadata: ["timeline": "\(successor.idText)"])
     }
 
