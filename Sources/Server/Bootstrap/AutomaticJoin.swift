@@ -115,6 +115,7 @@ final class AutomaticJoin: Sendable {
                 nextReport = MonotonicClock.nanoseconds + Self.reportIntervalNanoseconds
                 // The wait may last until an operator acts, so keep the service manager from treating it as a hang.
                 ServiceManager.notify(.restarting)
+                if reasons.isEmpty { reasons = ["it knows of no other member"] }
                 logger.warning(
                     "waiting for a cluster to join",
                     metadata: ["reason": "\(reasons.joined(separator: "; "))"])

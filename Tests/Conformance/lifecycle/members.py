@@ -148,7 +148,7 @@ def image(world: World) -> None:
     host, path = world.any_member(), world.new_file("image")
     world.lines.append(f"{host.name}$ cp -a {host.folder} {path}")
     host.save_image(path)
-    world.images = [(host, path)]
+    world.images, world.imaged_members = [(host, path)], list(world.members)
 
 
 IMAGE = Need(lambda world: any(host in world.members for host, _ in world.images), "image")
@@ -156,7 +156,7 @@ IMAGE = Need(lambda world: any(host in world.members for host, _ in world.images
 
 @action(UPGRADED, THREE, ALL_UP, IMAGE, weight=0.7)
 def revert(world: World) -> None:
-    """A host returns to its disk image. The manual then lets it rejoin, and replaces it if it has a retired key."""
+    """A host returns to its disk image. It rejoins, unless it has a retired key or knows no other member."""
     host, path = world.images.pop()
     key = (host.pki / "member.key").read_bytes(), (host.pki / "ca.pem").read_bytes()
     world.stop(host)
@@ -166,7 +166,7 @@ def revert(world: World) -> None:
     host.launch()
     world.wait(lambda: host.member.status is None and not host.is_ready(), 3)
     world.stop(host)
-    if is_retired:
+    if is_retired or not any(each in world.imaged_members for each in world.up()):
         replace(world)
     else:
         empty_data_directory(world, host)

@@ -77,6 +77,7 @@ class Model:
     predecessor: list[Host] = field(default_factory=list)  # the hosts of the cluster that this one has replaced
     predecessor_key: str = ""  # their access key for the bucket
     images: list[tuple[Host, Path]] = field(default_factory=list)
+    imaged_members: list[Host] = field(default_factory=list)  # the members at the time of the image
     days: int = 0
 
     data: dict[bytes, bytes] = field(default_factory=dict)  # the acknowledged writes that the cluster must have
