@@ -166,8 +166,8 @@ def scheduled_backups(world: World) -> list[str]:
 
 
 def timeline_of(backup: str) -> str:
-    """Formats.md derives it from the incarnation, with which the name ends."""
-    incarnation = int.from_bytes(bytes.fromhex(backup.split("-")[4].partition(".")[0]), "big", signed=True)
+    """It is a digest of the incarnation, with which the name ends."""
+    incarnation = int.from_bytes(int(backup.split("-")[4].partition(".")[0], 16).to_bytes(8), signed=True)
     digest = hashlib.sha256(f"timeline {incarnation}".encode()).digest()
     return f"{int.from_bytes(digest[:8], 'big') | 1 << 63:016x}"
 
