@@ -30,12 +30,11 @@ extension Archiver {
         if let chain, let base = chain.bases.last {
             age = try chain.intactManifest(of: base, in: store)?.age ?? 0
         }
-        do throws(ArchiveError) {
-            if let chain, let last = chain.segments.last {
-                age = max(age, try chain.contents(of: last, in: store).age)
+        if let chain, let last = chain.segments.last {
+            let segment = try ifIntact { () throws(ArchiveError) in
+                try chain.contents(of: last, in: store)
             }
-        } catch {
-            guard error.isFileError else { throw error }
+            age = max(age, segment?.age ?? 0)
         }
         ageOrigin = (age, context.clocks.monotonic)
     }

@@ -203,7 +203,8 @@ extension ArchiveCatalog {
     }
 
     package func record(of timeline: UInt64) throws(CommandError) -> RecoveryRecord {
-        try withArchiveErrors { () throws(ArchiveError) in try recovery.read(timeline) }
+        if let record = recovery.records.first(where: { $0.timeline == timeline }) { return record }
+        return try withArchiveErrors { () throws(ArchiveError) in try recovery.read(timeline) }
     }
 }
 
@@ -212,7 +213,7 @@ extension ScheduledBackup {
 
     fileprivate var summary: String { "revision \(revision) (\(CivilTime.text(second)))" }
 
-    fileprivate static func hasLess(_ one: Self, than other: Self) -> Bool {
+    package static func hasLess(_ one: Self, than other: Self) -> Bool {
         (one.revision, one.second) < (other.revision, other.second)
     }
 

@@ -122,7 +122,7 @@ struct BackupCommands {
         }
         // Within a timeline, revisions order backups more reliably than timestamps.
         let latest = catalog.scheduled.filter { $0.timeline == catalog.scheduled.last?.timeline }
-        if let last = latest.max(by: { ($0.revision, $0.second) < ($1.revision, $1.second) }) {
+        if let last = latest.max(by: ScheduledBackup.hasLess) {
             output.printLine(
                 "\(Units.count(catalog.scheduled.count, "scheduled backup")); the newest is \(last.path)"
             )
