@@ -5,7 +5,9 @@ Belongs here: setting them up as the manual says. Never here: tests.
 
 from __future__ import annotations
 
-from managed_hosts import ManagedHost, Site
+from typing import Any
+
+from managed_hosts import Done, ManagedHost, Site
 from s3 import Bucket
 
 PLACE = "s3://backups/prod"
@@ -25,3 +27,8 @@ def back_up(host: ManagedHost, bucket: Bucket, *settings: str) -> str:
     host.run("config", "set", f"backup-s3={PLACE}", *(settings or ["backup-continuous=true", "backup-rpo=1s"]),
              "--send-credentials", "--yes", variables=access(bucket))
     return key
+
+
+def restore(host: ManagedHost, bucket: Bucket, key: str, *flags: str, **more: Any) -> Done:
+    return host.run("cluster", "restore", f"--from={PLACE}", *host.own, *flags,
+                    variables=access(bucket) | {"MARTLET_RECOVERY_KEY": key}, **more)

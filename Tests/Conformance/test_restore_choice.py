@@ -18,7 +18,7 @@ from client import Client
 from launch.processes import wait_until
 from managed_hosts import application
 from migration import martlet, refused, restore_flags
-from offsite import PLACE, access, back_up, bucket_for
+from offsite import PLACE, access, back_up, bucket_for, restore
 from releases import older_release
 from server import Server
 from status import finding
@@ -39,11 +39,6 @@ def put_and_back_up(server, value):
         revision = client.put(b"/a", value).header.revision
     martlet("backup", "now", f"--endpoints={server.url}")
     return revision
-
-
-def restore(host, bucket, key, *flags, **more):
-    variables = access(bucket) | {"MARTLET_RECOVERY_KEY": key}
-    return host.run("cluster", "restore", f"--from={PLACE}", *host.own, *flags, variables=variables, **more)
 
 
 @pytest.mark.parametrize("is_encrypted", [False, True])

@@ -11,17 +11,12 @@ import pytest
 from archives import contents
 from launch.processes import wait_until
 from managed_hosts import application
-from offsite import PLACE, access, back_up, bucket_for
+from offsite import PLACE, access, back_up, bucket_for, restore
 from traffic import reconnecting_writers
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
 
 SECRET = b"a value that must stay secret"
-
-
-def restore(host, bucket, key, *flags, **more):
-    return host.run("cluster", "restore", f"--from={PLACE}", *host.own, *flags,
-                    variables=access(bucket) | {"MARTLET_RECOVERY_KEY": key}, **more)
 
 
 def decrypted(content, key, folder):
