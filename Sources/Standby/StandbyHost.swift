@@ -49,7 +49,7 @@ package enum StandbyFailure: Error, Equatable, CustomStringConvertible {
         case .refused(let status):
             status.message
                 + (status.isAny(of: .userNameEmpty, .userNotFound, .permissionDenied)
-                    ? ": --martlet-standby-user or the certificate must name a user with the role root"
+                    ? ": the login or the certificate for the source must name a user with the role root"
                     : "")
         case .tooLarge: "a response exceeds an eighth of the memory limit"
         case .overtaken: "the source has compacted the standby's last revision"
@@ -68,6 +68,8 @@ package protocol StandbyHost: AnyObject {
     var isStopping: Bool { get }
     /// Blocks until a connection has news since the last wait, or for `milliseconds`.
     func wait(milliseconds: UInt64)
+    /// Blocks for a moment, whatever arrives.
+    func sleep(microseconds: UInt64)
     /// Starts to connect; the connection reports a failure like any later one.
     ///
     /// - Parameter windowBytes: how much the source may send ahead of the standby's reads.
@@ -96,8 +98,8 @@ package enum BackupState {
 }
 
 /// What a member's configuration means for its part in a standby.
-package struct StandbyOptions {
-    package let settings: StandbySettings
+package struct StandbyOptions: Sendable {
+    package var settings: StandbySettings
     package let clusterID: UInt64
     package let budget: MemoryBudget
     /// Temporary files are stored next to this path.

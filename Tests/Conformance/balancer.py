@@ -7,6 +7,7 @@ import socket
 import socketserver
 import threading
 import time
+from collections import deque
 from contextlib import suppress
 
 from server import HOST
@@ -19,11 +20,20 @@ class Relay(socketserver.BaseRequestHandler):
             return
         with suppress(OSError), socket.create_connection((HOST, port)) as backend:
             other = {backend: self.request, self.request: backend}
+            for each in other:
+                each.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            delayed: deque[tuple[float, bytes]] = deque()
             while self.server.backend == port:
-                for ready in select.select(list(other), [], [], 0.05)[0]:
+                while delayed and delayed[0][0] <= time.monotonic():
+                    self.request.sendall(delayed.popleft()[1])
+                pause = max(0, delayed[0][0] - time.monotonic()) if delayed else 0.05
+                for ready in select.select(list(other), [], [], pause)[0]:
                     if not (data := ready.recv(65536)):
                         return
-                    other[ready].sendall(data)
+                    if ready is backend and self.server.latency:
+                        delayed.append((time.monotonic() + self.server.latency, data))
+                    else:
+                        other[ready].sendall(data)
                     if self.server.bytes_per_second:
                         time.sleep(len(data) / self.server.bytes_per_second)
 
@@ -31,8 +41,9 @@ class Relay(socketserver.BaseRequestHandler):
 class Balancer(socketserver.ThreadingTCPServer):
     daemon_threads = True
 
-    def __init__(self, backend, bytes_per_second=0):
-        self.bytes_per_second = bytes_per_second
+    def __init__(self, backend, bytes_per_second=0, latency=0):
+        """`latency` is the delay of each response, in seconds."""
+        self.bytes_per_second, self.latency = bytes_per_second, latency
         super().__init__((HOST, 0), Relay)
         self.backend, self.endpoint = backend, f"{HOST}:{self.server_address[1]}"
         threading.Thread(target=self.serve_forever, daemon=True).start()

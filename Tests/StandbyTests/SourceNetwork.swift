@@ -47,23 +47,36 @@ final class SourceNetwork {
                 isRelay && network.jitters && simulation.random(3) == 0 ? simulation.random(300) : 0
             )
             delay += network.delays[method] ?? 0
-            if method == (isRelay ? .put : .txn), let slow = network.slowWrite.take() {
+            let isAffected =
+                isRelay ? method == .put : method == .txn && request.contains("brief".utf8)
+            if isAffected, let slow = network.slowWrite.take() {
                 isBroken = slow.breaksConnection
                 delay = slow.milliseconds
             }
             if method == .watch, network.jitters, simulation.random(3) == 0 { watch.bytesMax = 100 }
+            let isDisturbed = !isRelay && method == .txn && network.disturbsReplay
+            if isDisturbed, simulation.random(4) == 0 { delay += 50 }
             let packet = Packet(rig, method, request, simulation.now.advanced(milliseconds: delay))
             open.append((number, packet))
-            network.packets.append(packet)
+            if isDisturbed { disturb(packet) } else { network.packets.append(packet) }
             guard !isRelay else { return }
             simulation.calls.append(method)
             network.deliver()
         }
 
+        /// Repeats a request, as a proxy that retries would before it responds, or loses it with the connection.
+        private func disturb(_ packet: Packet) {
+            guard simulation.random(100) > 0 else { return isBroken = true }
+            network.packets.append(packet)
+            guard simulation.random(3) == 0 else { return }
+            packet.release = packet.arrival.advanced(milliseconds: 25)
+            network.packets.append(Packet(rig, .txn, packet.request, packet.release))
+        }
+
         func receive() throws(StandbyFailure) -> [(number: UInt64, outcome: RequestOutcome)] {
             guard checkOpen() else { throw .disconnected("the connection broke") }
             var replies: [(number: UInt64, outcome: RequestOutcome)] = []
-            for (number, packet) in open where !isSilent {
+            for (number, packet) in open where !isSilent && simulation.now >= packet.release {
                 while simulation.now >= watch.arrival,
                     let outcome = packet.next(bytesMax: watch.bytesMax)
                 {
@@ -80,6 +93,8 @@ final class SourceNetwork {
     final class Packet {
         let (rig, method, request, arrival): (RouterRig, Method, [UInt8], Tick)
         var call: FakeCall?
+        /// Its response is withheld until then.
+        var release = Tick(milliseconds: 0)
         private(set) var hasEnded = false
         private var takenCount = 0
 
@@ -111,9 +126,11 @@ final class SourceNetwork {
         }
     }
 
-    /// What happens to the next relayed put or replayed transaction.
+    /// What happens to the next relayed put, or replayed transaction on the key "brief".
     var slowWrite: (milliseconds: UInt64, breaksConnection: Bool)?
     var delays: [Method: UInt64] = [:]
+    /// Whether the transactions of a rollback are reordered, repeated and lost.
+    var disturbsReplay = false
     /// Whether requests are delayed, and watches fail, at random.
     var jitters = true
     /// A member of the source that does not respond, and one of the standby whose packets are dropped.

@@ -11,12 +11,15 @@ import Storage
 @testable import MemberTestSupport
 
 extension StandbySimulation {
-    enum RollbackAccident: UInt64, CaseIterable { case none, kills, lateRevision, directWrite }
+    enum RollbackAccident: UInt64, CaseIterable {
+        case none, kills, lateRevision, directWrite, disorder
+    }
 
     func runRollback(_ accident: RollbackAccident) throws {
         let clients = try promoteBesideSource()
         isLinkUp = false
         try command(.startRollback)
+        for _ in 0..<(accident == .disorder ? 20 : 1) { createAndDelete() }
         standby.call(
             .leaseGrant,
             LeaseGrantRequest.with {
@@ -39,6 +42,10 @@ extension StandbySimulation {
             try run(milliseconds: 4000)
             faults = (false, false)
         case .lateRevision: network.slowWrite = (3000, true)
+        case .disorder:
+            network.disturbsReplay = true
+            try run(milliseconds: 20_000)
+            network.disturbsReplay = false
         case .directWrite:
             // Only another member can find that out.
             cutOffMember = standby.world.leader
@@ -59,6 +66,12 @@ extension StandbySimulation {
             return try command(.switchBack).relays
         }
         try checkRolledBack(clients, allowsFailures: accident == .kills)
+    }
+
+    /// Afterward, no condition on keys tells the state from the one before.
+    private func createAndDelete() {
+        standby.call(.put, PutRequest.with { $0.key = "brief" })
+        standby.call(.deleteRange, DeleteRangeRequest.with { $0.key = "brief" })
     }
 
     private func promoteBesideSource() throws -> RelayClients {
@@ -95,6 +108,7 @@ extension StandbySimulation {
             "\(clients.failureCount) requests have failed")
         let content = try source.newest.content()
         try require(content.keys["lock"] != nil && content.leases[99] != nil, "a lease is lost")
+        try require(content.keys["brief"] == nil, "a deleted key has returned")
         try clients.verify(isForced: false)
     }
 }

@@ -338,6 +338,8 @@ final class StandbySimulation: StandbyHost {
 
     func wait(milliseconds: UInt64) { tick() }
 
+    func sleep(microseconds: UInt64) {}
+
     func connect(to endpoint: EndpointURL, windowBytes: Int32) -> any SourceConnection {
         SourceNetwork.Connection(self, from: actingMember, to: endpoint.port, isRelay: false)
     }

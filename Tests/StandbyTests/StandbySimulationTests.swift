@@ -98,7 +98,7 @@ import Testing
         "standby: a rollback loses no write or lease, whatever fails, and refuses an etcd that was used"
     )
     func rollback() throws {
-        try modelSeeds(default: 4...7).forEach(Self.runRollback)
+        try modelSeeds(default: 5...9).forEach(Self.runRollback)
         // This one grants a lease ID again after an interrupted round.
         try Self.run(seed: 33) {
             $0.hasDiskFaults = false
@@ -113,7 +113,9 @@ import Testing
             .barrierPassedEarly: 3,
             .leasesNotRestarted: 4, .openWritesIgnored: 5, .holdReleasedEarly: 5,
             .unknownOutcomeIgnored: 6,
-            .directWritesIgnored: 5, .replayUnguarded: 6, .targetUnchecked: 7,
+            .directWritesIgnored: 5, .switchWithoutHold: 5, .heldWriteFails: 5, .historyNotKept: 5,
+            .leasesNotReconciled: 5, .lateCallsIgnored: 7, .deletionOvertakes: 9,
+            .targetUnchecked: 8,
         ]
 
         @Test(

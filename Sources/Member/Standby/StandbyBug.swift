@@ -64,6 +64,12 @@
         case leasesNotReconciled
         /// A replayed revision is executed again if it arrives twice.
         case replayUnguarded
+        /// A replayed revision is executed if it arrives before its predecessor.
+        case replayUnordered
+        /// A key's deletion is sent while the call that creates it is open.
+        case deletionOvertakes
+        /// The replay goes on while calls of a broken connection may still arrive.
+        case lateCallsIgnored
         /// etcd's keys are not compared before the replay.
         case targetUnchecked
 

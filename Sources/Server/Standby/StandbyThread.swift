@@ -4,6 +4,7 @@
 internal import Backup
 internal import Calls
 internal import Etcd
+internal import Glibc
 internal import Host
 internal import Logging
 internal import Machine
@@ -220,6 +221,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
             hasNews = false
         }
     }
+
+    func sleep(microseconds: UInt64) { usleep(UInt32(clamping: microseconds)) }
 
     func readQuota(at endpoint: EndpointURL) -> () -> SourceQuota {
         let reading = Parallel<SourceQuota>()

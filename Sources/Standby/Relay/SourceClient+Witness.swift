@@ -58,14 +58,21 @@ extension SourceClient {
     }
 
     /// Names another endpoint that lacks the new witness; a member that is down is checked when it is first used.
-    func findSeparateCluster() throws(StandbyFailure) -> String? {
+    ///
+    /// - Parameter revision: the one that every member must have, if nobody writes to the source.
+    func findSeparateCluster(at revision: Int64? = nil) throws(StandbyFailure) -> String? {
         for other in store.options.settings.endpoints where other != endpoint {
             do throws(StandbyFailure) {
                 let client = try SourceClient(other, for: store)
-                _ = try client.header()
+                let theirs = try client.header().revision
                 guard try client.hasWitness() else {
                     return "\(endpoint) and \(other) are separate clusters: restore etcd with one "
                         + "--initial-cluster for all members"
+                }
+                if let revision, theirs != revision {
+                    return
+                        "\(endpoint) is at revision \(revision), and \(other) at \(theirs): restore all members "
+                        + "of etcd from one snapshot, and let no client use it"
                 }
             } catch {
                 guard error.isTransient else { throw error }
@@ -74,7 +81,7 @@ extension SourceClient {
                 guard list.members.count == 1, list.clusterID != 0 else { continue }
                 return
                     "\(endpoint) is a cluster of one member, and \(other) does not respond: restore etcd with one "
-                    + "--initial-cluster for all members, or correct --martlet-standby-of"
+                    + "--initial-cluster for all members, or correct its URLs"
             }
         }
         return nil

@@ -1,6 +1,8 @@
 // ReplayedRevision.swift: the request that makes etcd repeat one revision of this cluster.
 // Belongs here: fitting any number of changes into etcd's limits. Never here: sending it (RollbackSession.swift).
 // Source: etcd's v3rpc/key.go, checkTxnRequest: a nested transaction may have the operations that its parents leave.
+// Only comparisons may guard it. A read of a future revision fails a transaction too, but up to etcd 3.6 only on the
+// member that was asked, while the others apply its writes (removeNeedlessRangeReqs).
 
 internal import Etcd
 internal import Member
@@ -15,8 +17,12 @@ struct ReplayedRevision {
     private(set) var count = 0
     /// The leases to which it attaches keys.
     private(set) var leases: Set<Int64> = []
+    /// The last revision that has created one of the keys that it deletes.
+    private(set) var undoneRevision: Int64 = 0
+    /// True right after the revision, and false at every earlier one from `undoneRevision` on.
+    private(set) var effect = Compare.empty
     private var operations: [RequestOp] = []
-    /// False after the revision, so that a late copy has no effect, unless it creates a key that is deleted by then.
+    /// False after the revision, so that a second copy has no effect, unless it creates a key that is deleted by then.
     private var condition = Compare.empty
     /// The one lease that all changes delete keys of; 0 if there is none.
     private var commonLease: Int64 = 0
@@ -35,6 +41,8 @@ struct ReplayedRevision {
                 condition.key = key
                 condition.target = .mod
                 condition.operand = .modRevision(record.version == 1 ? 0 : previous.main)
+                effect = condition
+                effect.operand = .modRevision(record.isLive ? revision : 0)
             }
             guard !record.isLive else {
                 let value = Bytes(Array(try cursor.value()))
@@ -50,10 +58,10 @@ struct ReplayedRevision {
                 commonLease = 0
                 continue
             }
-            if count == 1 || commonLease != 0 {
-                let lease = try keys.withRecord(at: previous) { _, record, _ in record.lease } ?? 0
-                commonLease = count == 1 || lease == commonLease ? lease : 0
-            }
+            let deleted = try keys.withRecord(at: previous) { _, record, _ in record }
+            let lease = deleted?.lease ?? 0
+            commonLease = count == 1 || lease == commonLease ? lease : 0
+            undoneRevision = max(undoneRevision, deleted?.createRevision ?? revision)
             try delete(key, at: revision, keys)
         }
     }
@@ -63,7 +71,8 @@ struct ReplayedRevision {
         commonLease != 0 && operations.count > Self.operationsMax ? commonLease : nil
     }
 
-    var transaction: TxnRequest {
+    /// - Parameter predecessor: the `effect` of the preceding revision; nil if etcd has confirmed that.
+    func transaction(after predecessor: Compare?) -> TxnRequest {
         var level = operations
         while level.count
             > (operations.count > Self.operationsMax ? Self.groupSize : Self.operationsMax)
@@ -72,11 +81,13 @@ struct ReplayedRevision {
                 .txn(.with { $0.success = Array(level[start...].prefix(Self.groupSize)) })
             }
         }
+        var conditions = [condition] + [predecessor].compactMap { $0 }
         #if SIMULATION
-            if StandbyBug.replayUnguarded.isPlanted { return .with { $0.success = level } }
+            if StandbyBug.replayUnguarded.isPlanted { conditions.removeFirst() }
+            if StandbyBug.replayUnordered.isPlanted { conditions = [condition] }
         #endif
         return .with {
-            $0.compare = [condition]
+            $0.compare = conditions
             $0.success = level
         }
     }

@@ -14,8 +14,6 @@ final class Rollback {
     /// The leases of a restored etcd begin to run when it starts, so it has to be found soon.
     private static let retryMilliseconds: (outage: UInt64, refusal: UInt64) = (150, 500)
     private static let progressMilliseconds: UInt64 = 1000
-    /// The time over which the replay must gain on the writers, which is longer than most bursts.
-    private static let trendMilliseconds: UInt64 = 5000
 
     let number: UInt64
     private let store: StandbyStore
@@ -24,10 +22,8 @@ final class Rollback {
     private var nextAttempt = Tick(milliseconds: 0)
     private var session: RollbackSession?
     private var recorded = Tick(milliseconds: 0)
-    /// The revisions of both sides at the start of the present trend.
-    private var trend = (
-        time: Tick(milliseconds: 0), ours: Int64(0), theirs: Int64(0), wasGaining: true
-    )
+    private var trend: ReplayTrend?
+    private var wasGaining = true
 
     init(_ store: StandbyStore) {
         succession = Succession(store)
@@ -62,12 +58,11 @@ final class Rollback {
         try session.advance()
         guard now.since(recorded) >= Self.progressMilliseconds else { return }
         recorded = now
-        if now.since(trend.time) >= Self.trendMilliseconds {
-            let isGaining =
-                10 * (store.revision - trend.ours) < 9 * (session.position - trend.theirs)
-            trend = (now, store.revision, session.position, isGaining)
+        if let trend, now.since(trend.start) >= ReplayTrend.milliseconds {
+            wasGaining = trend.rates(of: session).isGaining
+            self.trend = ReplayTrend(session)
         }
-        let isReady = (session.isClose || !trend.wasGaining) && session.isSettled
+        let isReady = session.isClose || !wasGaining
         try store.recordRollback(number) {
             $0.stage = isReady ? .ready : .replaying
             $0.keptAfter = session.position
@@ -108,7 +103,8 @@ final class Rollback {
         try session.verify()
         self.session = session
         recorded = now
-        trend = (now, store.revision, session.position, true)
+        trend = ReplayTrend(session)
+        wasGaining = true
     }
 
     private func handle(_ failure: StandbyFailure) throws(StandbyFailure) {

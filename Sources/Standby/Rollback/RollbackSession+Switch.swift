@@ -8,18 +8,16 @@ internal import Storage
 
 extension RollbackSession {
     private static let reportMillisecondsMax: UInt64 = 7000
-    /// How long the replay may try to catch up before the writers are slowed.
-    private static let unpacedMilliseconds: UInt64 = 1000
     /// Well below the timeout of a request.
     private static let holdMillisecondsMax: UInt64 = 3000
 
     /// Concludes a `switchBack` task; after a refusal, the replay goes on.
     func switchBack(_ task: StandbyTask) throws(StandbyFailure) {
         try leases.renewAll()
-        var refusal = try awaitMembers()
-        if refusal == nil { refusal = try slowWriters(for: task) }
-        if let refusal {
-            try store.apply(task.refused(refusal))
+        var refused = try awaitMembers().map(task.refused)
+        if refused == nil { refused = try slowWriters(for: task) }
+        if let refused {
+            try store.apply(refused)
             return
         }
         let renewed: RelayReport = try SourceClient.decode(
@@ -48,7 +46,6 @@ extension RollbackSession {
 
     /// Returns a refusal unless every member has a connection to this very etcd, and that has no alarm.
     private func awaitMembers() throws(StandbyFailure) -> String? {
-        guard isSettled else { return "a request of an earlier attempt may still reach etcd" }
         var missing = try store.members()
         let deadline = now.advanced(milliseconds: Self.reportMillisecondsMax)
         _ = store.status.relay.takeReports()
@@ -63,30 +60,44 @@ extension RollbackSession {
                 missing.removeAll { $0.id == report.member }
             }
         }
+        try requireEqualMembers()
         return (try source.call(.status) as StatusResponse).alarms.first.map {
             "etcd has a \($0.alarm.name) alarm"
         }
     }
 
     /// Returns a refusal unless the replay catches up in time.
-    private func slowWriters(for task: StandbyTask) throws(StandbyFailure) -> String? {
-        guard try !comesClose(within: Self.unpacedMilliseconds) else { return nil }
-        let limit = min(task.request.limitMilliseconds, 1 << 30)
-        let allowed = max(1, rate / 2)
-        var backlog: UInt64 { UInt64(clamping: store.revision - position) }
-        if backlog * 1000 / allowed < limit {
-            try store.recordRollback(number) { $0.writesPerSecond = allowed }
-            guard try !comesClose(within: limit) else { return nil }
+    ///
+    /// A delay slows only the clients that wait for one write before the next, so it ends once it shows no such effect.
+    private func slowWriters(for task: StandbyTask) throws(StandbyFailure) -> StandbyCommand.Change?
+    {
+        guard let free = try rates(over: ReplayTrend.milliseconds) else { return nil }
+        guard !free.isGaining else {
+            var task = task
+            task.retrySeconds = 1
+            return task.refused("etcd is still catching up")
         }
-        return
-            "etcd is \(backlog) revisions behind, and does not catch up at \(rate) per second: reduce the load, "
-            + "or raise --slow-for"
+        let deadline = now.advanced(milliseconds: min(task.request.limitMilliseconds, 1 << 30))
+        var backlog: UInt64 { UInt64(clamping: store.revision - position) }
+        var helps = true
+        while now < deadline {
+            try store.recordRollback(number) { $0.writesPerSecond = max(1, free.replayed / 2) }
+            let period = min(ReplayTrend.milliseconds, deadline.since(now))
+            guard let slowed = try rates(over: period) else { return nil }
+            if period == ReplayTrend.milliseconds { helps = slowed.isGaining }
+            guard slowed.clears(backlog, within: deadline.since(now)) else { break }
+        }
+        return task.refused(
+            "etcd is \(backlog) revisions behind, and does not catch up: clients write \(free.written) per second, "
+                + "and etcd takes \(free.replayed). Reduce the load"
+                + (helps ? ", or raise --slow-for" : ""))
     }
 
-    private func comesClose(within milliseconds: UInt64) throws(StandbyFailure) -> Bool {
-        let deadline = now.advanced(milliseconds: milliseconds)
-        repeat { try advance() } while !isClose && now < deadline
-        return isClose
+    /// Replays for that long, and returns the rates; nil as soon as the replay is close.
+    private func rates(over milliseconds: UInt64) throws(StandbyFailure) -> ReplayTrend.Rates? {
+        let trend = ReplayTrend(self)
+        repeat { try advance() } while !isClose && now.since(trend.start) < milliseconds
+        return isClose ? nil : trend.rates(of: self)
     }
 
     /// Makes etcd equal to this cluster, which no longer changes, and returns its header.

@@ -1,9 +1,9 @@
 // RollbackSession.swift: keeps a restored etcd equal to this cluster, over one connection.
 // Belongs here: the comparison, and the rounds of the replay. Never here: retries (Rollback.swift).
 //
-// Each revision is sent once, after the one before it was confirmed, and etcd must give it the same number. Any other
-// write there, and any lease that expires with keys, takes a number and so ends the rollback. After an unknown outcome
-// the next session finds out where etcd is by comparing all keys.
+// etcd must give each revision the same number. Any other write there, and any lease that expires with keys, takes a
+// number and so ends the rollback. After an unknown outcome, the next session waits until no call of the earlier one
+// can arrive any more, and then finds out where etcd is by comparing all keys.
 
 internal import Calls
 internal import Etcd
@@ -19,6 +19,7 @@ final class RollbackSession: UrgentWork {
     static let restoreAdvice =
         "stop etcd, start \"martlet rollback\" again, and then restore etcd from a new snapshot"
     private static let sliceMilliseconds: UInt64 = 100
+    private static let lookaheadCount: Int64 = 100
     /// A round this short can be repeated while writes are held.
     private static let closeMilliseconds: UInt64 = 300
     /// Twice the time after which etcd itself gives up on a proposal.
@@ -28,15 +29,12 @@ final class RollbackSession: UrgentWork {
     let source: SourceClient
     let number: UInt64
     let leases: TargetLeases
-    /// etcd's revision.
-    private(set) var position: Int64
     /// The versions of the users that were found equal.
     private(set) var users: (ours: AuthMark, theirs: UInt64)
     /// Whether the last round was short, and the next has not begun.
     private(set) var isClose = false
     private let clusterID: UInt64
-    private let settled: Tick
-    private var sent = (count: UInt64(0), milliseconds: UInt64(0))
+    private var pipeline: ReplayPipeline
     private var goal: Goal?
     private var compacted: Int64 = 0
 
@@ -45,20 +43,15 @@ final class RollbackSession: UrgentWork {
         self.source = source
         self.number = number
         leases = TargetLeases(source)
-        position = header.revision
+        pipeline = ReplayPipeline(source, at: header.revision)
         clusterID = header.clusterID
         users = (store.status.published.authMark, 0)
-        let wasUsed = store.record.rollback.clusterID == header.clusterID
-        settled = store.host.now.advanced(milliseconds: wasUsed ? Self.uncertainMilliseconds : 0)
     }
 
     var now: Tick { store.host.now }
 
-    /// How many revisions etcd takes in a second.
-    var rate: UInt64 { max(1, sent.count) * 1000 / max(1, sent.milliseconds) }
-
-    /// Whether no request of an earlier session can still arrive.
-    var isSettled: Bool { now >= settled }
+    /// etcd's revision.
+    var position: Int64 { pipeline.position }
 
     func keepUp() throws(StandbyFailure) -> Bool {
         try store.requireRollback(number)
@@ -79,15 +72,7 @@ final class RollbackSession: UrgentWork {
                 "it has the ID of the former source: stop it, and restore etcd with a new --initial-cluster-token"
             )
         }
-        guard position <= store.revision else {
-            throw mismatch("is at revision \(position), ahead of this cluster")
-        }
-        let keptAfter = min(store.record.rollback.keptAfter, try store.read { $1.compacted })
-        guard position >= keptAfter else {
-            throw .diverged(
-                "\(source.endpoint) is at revision \(position), and this cluster keeps its history only after "
-                    + "\(keptAfter): \(Self.restoreAdvice)")
-        }
+        try requireKnownPosition()
         store.urgentWork = self
         try leases.load()
         try requireMembers()
@@ -97,11 +82,12 @@ final class RollbackSession: UrgentWork {
             $0.reason = ""
             $0.keptAfter = min($0.keptAfter, position)
         }
+        try awaitLateCalls()
         try compareUsers()
         try compareKeys()
         _ = try confirmPosition()
         try writing { () throws(StandbyFailure) in try source.grantWitness() }
-        if let reason = try source.findSeparateCluster() { throw .diverged(reason) }
+        try requireEqualMembers()
         try store.recordRollback(number) {
             $0.stage = .replaying
             $0.clusterID = clusterID
@@ -109,10 +95,33 @@ final class RollbackSession: UrgentWork {
         }
     }
 
-    private func mismatch(_ finding: String) -> StandbyFailure {
-        .diverged(
-            "\(source.endpoint) \(finding). It has other data, a client has written to it, or a lease has expired "
-                + "there: \(Self.restoreAdvice)")
+    /// Members that were restored from different snapshots form one cluster, but never get the same keys.
+    func requireEqualMembers() throws(StandbyFailure) {
+        try writing { () throws(StandbyFailure) in try pipeline.drain(through: .max) }
+        if let reason = try source.findSeparateCluster(at: position) { throw .diverged(reason) }
+    }
+
+    /// A late call could create a key again that the replay has deleted since, which no condition can rule out.
+    private func awaitLateCalls() throws(StandbyFailure) {
+        #if SIMULATION
+            if StandbyBug.lateCallsIgnored.isPlanted { return }
+        #endif
+        guard store.record.rollback.clusterID == clusterID else { return }
+        try store.pause(milliseconds: Self.uncertainMilliseconds)
+        pipeline = ReplayPipeline(source, at: try source.header().revision)
+        try requireKnownPosition()
+    }
+
+    private func requireKnownPosition() throws(StandbyFailure) {
+        guard position <= store.revision else {
+            throw source.mismatch("is at revision \(position), ahead of this cluster")
+        }
+        let keptAfter = min(store.record.rollback.keptAfter, try store.read { $1.compacted })
+        guard position >= keptAfter else {
+            throw .diverged(
+                "\(source.endpoint) is at revision \(position), and this cluster keeps its history only after "
+                    + "\(keptAfter): \(Self.restoreAdvice)")
+        }
     }
 
     private func compareKeys() throws(StandbyFailure) {
@@ -126,7 +135,7 @@ final class RollbackSession: UrgentWork {
             do throws(StandbyFailure) {
                 guard try page.compare(with: source) else { throw .overtaken }
             } catch .diverged, .overtaken {
-                throw mismatch("differs from this cluster at revision \(position)")
+                throw source.mismatch("differs from this cluster at revision \(position)")
             }
             next = page.end
         }
@@ -163,15 +172,10 @@ final class RollbackSession: UrgentWork {
     func confirmPosition() throws(StandbyFailure) -> ResponseHeader {
         let header = try source.header()
         guard header.clusterID == clusterID, header.revision == position else {
-            throw unexpected(header)
+            throw source.mismatch(
+                "is at revision \(header.revision) after the replay of \(position)")
         }
         return header
-    }
-
-    private func unexpected(_ header: ResponseHeader) -> StandbyFailure {
-        let finding = "is at revision \(header.revision) after the replay of \(position)"
-        // A revision of an earlier session may have arrived late, which the next comparison shows.
-        return isSettled ? mismatch(finding) : .failed("it \(finding)")
     }
 
     // MARK: the replay
@@ -195,11 +199,14 @@ final class RollbackSession: UrgentWork {
         self.goal = goal
         isClose = false
         try writing { () throws(StandbyFailure) in
-            while position < goal.revision {
+            while position < goal.revision || !pipeline.isEmpty {
                 guard now < end else { return }
-                let start = now
-                try send(position + 1, leases: goal.leases)
-                sent = (sent.count + 1, sent.milliseconds + now.since(start))
+                if pipeline.next <= goal.revision, pipeline.admitsNext {
+                    try send(pipeline.next, toward: goal)
+                } else {
+                    try pipeline.takeOldest()
+                }
+                try pipeline.takeArrived()
             }
             // Only at an equal revision is it certain that the leases which have ended here have no keys there.
             _ = try confirmPosition()
@@ -218,7 +225,7 @@ final class RollbackSession: UrgentWork {
         }
     }
 
-    private func send(_ revision: Int64, leases ours: [Int64: Int64]) throws(StandbyFailure) {
+    private func send(_ revision: Int64, toward goal: Goal) throws(StandbyFailure) {
         try store.wait(milliseconds: 0)
         let changes = try store.read { (keys, _) throws(StorageError) in
             try ReplayedRevision(revision: revision, keys: keys)
@@ -229,17 +236,46 @@ final class RollbackSession: UrgentWork {
         guard changes.count > 0 else {
             throw .diverged("this cluster lacks revision \(revision): \(Self.restoreAdvice)")
         }
-        try leases.grantMissing(changes.leases, as: ours)
-        let header: ResponseHeader
+        try pipeline.drain(through: lastAwaited(by: changes, leases: goal.leases))
+        guard pipeline.next == revision else { return }
+        let upcoming =
+            try changes.leases.contains(where: leases.lacks)
+            ? leaseIDs(after: revision, in: goal) : []
+        try leases.grantMissing(
+            changes.leases.union(upcoming.filter(leases.lacks)), as: goal.leases)
         if let lease = changes.revokedLease, try leases.keyCount(of: lease) == changes.count {
-            header = try leases.revoke([lease])[0]
+            try pipeline.confirm(revision, by: try leases.revoke([lease])[0])
         } else {
-            let response: ReceivedTxnResponse = try source.call(.txn, changes.transaction.encoded())
-            guard response.succeeded else { throw unexpected(response.header) }
-            header = response.header
+            pipeline.send(changes)
         }
-        guard header.revision == revision else { throw unexpected(header) }
-        position = revision
+    }
+
+    /// The last revision whose call must have ended before these changes are sent.
+    ///
+    /// A revocation has no condition, and a key is absent both before its creation and after its deletion.
+    private func lastAwaited(by changes: ReplayedRevision, leases ours: [Int64: Int64]) -> Int64 {
+        let revokes =
+            changes.revokedLease != nil
+            || changes.leases.contains { leases.hasOtherTTL($0, than: ours) }
+        #if SIMULATION
+            if StandbyBug.deletionOvertakes.isPlanted, !revokes { return 0 }
+        #endif
+        return revokes ? .max : changes.undoneRevision
+    }
+
+    /// The leases of the next revisions, which are granted together because each grant stalls the replay.
+    private func leaseIDs(after revision: Int64, in goal: Goal) throws(StandbyFailure) -> Set<Int64>
+    {
+        try store.read { (keys, _) throws(StorageError) in
+            var ids: Set<Int64> = []
+            for next in stride(
+                from: revision + 1, through: min(goal.revision, revision + Self.lookaheadCount),
+                by: 1)
+            {
+                ids.formUnion(try ReplayedRevision(revision: next, keys: keys).leases)
+            }
+            return ids
+        }
     }
 
     private func compact(at revision: Int64) throws(StandbyFailure) {
@@ -264,5 +300,14 @@ final class RollbackSession: UrgentWork {
                 "etcd refuses a write after revision \(position) (\(status.message)): start it with the limits that "
                     + "\"martlet rollback --dry-run\" prints, or higher ones")
         }
+    }
+}
+
+extension SourceClient {
+    /// The failure of a rollback whose etcd does not have a state of this cluster.
+    func mismatch(_ finding: String) -> StandbyFailure {
+        .diverged(
+            "\(endpoint) \(finding). It has other data, a client has written to it, or a lease has expired "
+                + "there: \(RollbackSession.restoreAdvice)")
     }
 }

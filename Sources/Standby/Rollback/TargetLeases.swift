@@ -78,7 +78,7 @@ final class TargetLeases {
         where try keyCount(of: id) == 0 {
             _ = try revoke([id])
         }
-        try call(.leaseGrant, for: ids.filter { known[$0] == nil }.sorted()) { id in
+        try call(.leaseGrant, for: ids.filter(lacks).sorted()) { id in
             LeaseGrantRequest.with {
                 $0.id = id
                 $0.ttl = ours[id] ?? Executor.unknownLeaseSeconds
@@ -86,10 +86,12 @@ final class TargetLeases {
         }
     }
 
-    private func hasOtherTTL(_ id: Int64, than ours: [Int64: Int64]) -> Bool {
+    func hasOtherTTL(_ id: Int64, than ours: [Int64: Int64]) -> Bool {
         guard let seconds = ours[id], let theirs = known[id]?.seconds else { return false }
         return !(seconds...max(seconds, Self.raisedSecondsMax)).contains(theirs)
     }
+
+    func lacks(_ id: Int64) -> Bool { known[id] == nil }
 
     /// Makes etcd's leases equal to `ours`; its keys must be equal already.
     func reconcile(with ours: [Int64: Int64]) throws(StandbyFailure) {

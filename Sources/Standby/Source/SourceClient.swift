@@ -115,6 +115,14 @@ final class SourceClient {
         return lastNumber
     }
 
+    func hasOutcome(of number: UInt64) -> Bool { outcomes[number]?.isEmpty == false }
+
+    /// Waits for the outcome of a unary call.
+    func finish(_ number: UInt64) throws(StandbyFailure) -> RequestOutcome {
+        defer { outcomes[number] = nil }
+        return try next(of: number, within: Self.callMilliseconds)
+    }
+
     func next(of number: UInt64, within milliseconds: UInt64) throws(StandbyFailure)
         -> RequestOutcome
     {
