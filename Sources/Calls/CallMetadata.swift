@@ -46,6 +46,8 @@ public struct PeerInfo: Sendable {
     public var address: String
     /// The common name of the verified client certificate.
     public var certificateCommonName: String?
+    /// Whether that certificate is from a CA that is trusted only for the names of users.
+    package var isGuest = false
     /// Whether the connection is TLS.
     public var isTLS: Bool
     /// The connection's pending requests; all copies of this value share the counters.

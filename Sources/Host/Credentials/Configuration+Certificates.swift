@@ -62,12 +62,3 @@ extension CertificateReport {
         mismatchedURLs = mismatched.map(\.description)
     }
 }
-
-/// The certificates in a file; none if it is missing or corrupt.
-package func readableCertificates(in file: String) -> [Certificate] {
-    do throws(TransportError) {
-        return try Certificate.all(in: file)
-    } catch {
-        return []
-    }
-}

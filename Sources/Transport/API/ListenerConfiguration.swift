@@ -22,6 +22,8 @@ public struct TLSConfiguration: Sendable {
     public var keyFile: String
     /// The PEM file of the CAs against which client certificates are verified.
     public var trustedCAFile: String?
+    /// A file of further CAs, whose clients are marked as guests; it need not exist.
+    package var guestCAFile: String?
     /// The certificate revocation list (CRL) file, in PEM or DER format; nil for none.
     public var revocationFile: String?
     /// A client's certificate must match one of these host names; empty allows any.

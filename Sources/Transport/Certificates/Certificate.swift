@@ -144,3 +144,12 @@ enum OpenSSLText {
         return String(decoding: bytes.prefix(Int(max(count, 0))), as: UTF8.self)
     }
 }
+
+/// The certificates in a file; none if it is missing or corrupt.
+package func readableCertificates(in file: String) -> [Certificate] {
+    do throws(TransportError) {
+        return try Certificate.all(in: file)
+    } catch {
+        return []
+    }
+}

@@ -72,6 +72,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
                 return
             }
             peer.certificateCommonName = handshake.commonName
+            peer.isGuest = handshake.isGuest
             certificateCount = handshake.certificateCount
             switch handshake.applicationProtocol {
             case "h2": install(.http2, context)

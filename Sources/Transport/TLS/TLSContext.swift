@@ -27,6 +27,8 @@ final class TLSContext: @unchecked Sendable {
     private(set) var keyPairError: TransportError?
     /// The `keyDigest` of each certificate in the file of trusted CAs.
     private(set) var authorities = Set<String>()
+    /// Those of them that are only in the file of guests' CAs.
+    private var guests = Set<String>()
 
     /// Reads all files.
     ///
@@ -170,7 +172,18 @@ final class TLSContext: @unchecked Sendable {
         }
         SSL_CTX_set_client_CA_list(pointer, names)
         authorities = Set(try Certificate.all(in: file).map(\.keyDigest))
+        for guest in configuration.guestCAFile.map(readableCertificates) ?? []
+        where authorities.insert(guest.keyDigest).inserted {
+            guests.insert(guest.keyDigest)
+            X509_STORE_add_cert(SSL_CTX_get_cert_store(pointer), guest.handle)
+            SSL_CTX_add_client_CA(pointer, guest.handle)
+        }
         if configuration.requireClientCertificate { requireCertificate() }
+    }
+
+    /// Whether a guest's CA has signed the remote side's certificate.
+    func isGuest(_ ssl: OpaquePointer) -> Bool {
+        !guests.isEmpty && guests.contains(Certificate(anchorOf: ssl)?.keyDigest ?? "")
     }
 
     private func requireCertificate() {

@@ -95,7 +95,7 @@ final class TLSContextSource: Sendable {
     private static func stamps(_ configuration: TLSConfiguration) -> [FileStamp] {
         let paths = [
             configuration.certificateFile, configuration.keyFile, configuration.trustedCAFile,
-            configuration.revocationFile,
+            configuration.revocationFile, configuration.guestCAFile,
         ]
         return paths.compactMap { $0 }.map { FileStamp(path: $0) }
     }

@@ -11,6 +11,7 @@ import NIOCore
 struct TLSHandshakeEvent: Sendable {
     var applicationProtocol: String?
     var commonName: String?
+    var isGuest = false
     /// The number of certificates that a client has sent.
     var certificateCount: Int
     var inspection: TLSInspection
@@ -216,7 +217,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
             context.fireUserInboundEventTriggered(
                 TLSHandshakeEvent(
                     applicationProtocol: Self.applicationProtocol(of: ssl),
-                    commonName: Self.commonName(of: ssl),
+                    commonName: Self.commonName(of: ssl), isGuest: tlsContext.isGuest(ssl),
                     certificateCount: Self.certificateCount(of: ssl), inspection: inspect(ssl)))
             return
         }
