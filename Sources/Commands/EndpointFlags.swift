@@ -41,18 +41,23 @@ struct EndpointFlags {
     private(set) var urls: [EndpointURL] = []
     /// The probable client URLs of the local member's peers, as a fallback if the local member is down.
     private(set) var guessedURLs: [EndpointURL] = []
+    /// Whether ETCDCTL_ENDPOINTS has named `urls`.
+    private(set) var isFromVariable = false
     private var tls = ClientTLS()
     private var login: AuthenticateRequest?
     /// Whether a password may be sent without TLS; true if one of the initial `urls` is plain HTTP.
     private var allowsPlainLogin = false
 
-    /// - Parameter nodes: HOST:PORT of members that share one certificate; replaces --endpoints.
-    init(_ flags: CommandFlags, nodes: [String]? = nil) throws(CommandError) {
+    /// - Parameters:
+    ///   - nodes: HOST:PORT of members that share one certificate; replaces --endpoints.
+    ///   - source: the URLs of a standby's source; replaces --endpoints.
+    init(_ flags: CommandFlags, nodes: [String]? = nil, source: String? = nil) throws(CommandError)
+    {
         func given(_ name: String) -> String? {
-            let variable = "ETCDCTL_" + name.uppercased().replacing("-", with: "_")
+            if name == "endpoints", let source { return source }
             guard !flags.isGiven(name) else { return flags.text(name) }
             // Ignore etcdctl's variables with `nodes`, because they apply to etcdctl's own endpoints.
-            return nodes == nil ? ProcessArguments.environment[variable] : nil
+            return nodes == nil ? ProcessArguments.environment[Self.variable(for: name)] : nil
         }
         func text(_ name: String) -> String { given(name) ?? flags.text(name) }
         tls.trustedCAFile = text("cacert")
@@ -73,6 +78,7 @@ struct EndpointFlags {
             tls.trustedCAFile = tls.certificateFile
             tls.checksHost = false
         }
+        isFromVariable = source == nil && !flags.isGiven("endpoints") && given("endpoints") != nil
         if nodes == nil, given("endpoints") == nil, let member = LocalMember.find() {
             applyDefaults(member)
         }
@@ -107,6 +113,35 @@ struct EndpointFlags {
     init(_ tls: ClientTLS, endpoints: String) throws(CommandError) {
         self.tls = tls
         urls = try parse(MemberSeeds.words(of: endpoints))
+    }
+
+    static func variable(for flag: String) -> String {
+        "ETCDCTL_" + flag.uppercased().replacing("-", with: "_")
+    }
+
+    /// Reaches a source as a member with these settings would.
+    init(_ source: StandbySettings) {
+        urls = source.endpoints
+        tls = source.tls
+        allowsPlainLogin = true
+        guard !source.user.isEmpty else { return }
+        login = .with {
+            $0.name = source.user
+            $0.password = source.password
+        }
+    }
+
+    /// These settings as those of a member for its source.
+    var asSource: StandbySettings {
+        var source = StandbySettings()
+        source.endpoints = urls
+        source.caFile = tls.trustedCAFile
+        source.certFile = tls.certificateFile
+        source.keyFile = tls.keyFile
+        source.skipsVerification = tls.skipsVerification
+        source.user = login?.name ?? ""
+        source.password = login?.password ?? ""
+        return source
     }
 
     /// A copy of these settings that falls back on the local member's peers.

@@ -35,7 +35,9 @@ enum SnapshotSaveCommand {
     }
 
     /// Fetches the store into a file; returns its length without the checksum.
-    static func save(_ path: String, from endpoints: EndpointFlags) throws(CommandError) -> UInt64 {
+    static func save(
+        _ path: String, from endpoints: EndpointFlags, as format: SnapshotFormat = .sqlite
+    ) throws(CommandError) -> UInt64 {
         let output = try OutputFile(path, disk: PosixDisk())
         let client = ClusterClient(endpoints, awaitsRecovery: false)
         var wasLeaderless = try isLeaderless(client)
@@ -44,7 +46,7 @@ enum SnapshotSaveCommand {
             wasLeaderless = try isLeaderless(client)
         }
         let asked = client.currentURL
-        let size = try receive(from: client, into: output)
+        let size = try receive(format, from: client, into: output)
         if client.currentURL != asked { wasLeaderless = try isLeaderless(client) }
         try output.finish(byteCount: size)
         if let obstacle = client.obstacle
@@ -63,14 +65,17 @@ enum SnapshotSaveCommand {
 
     /// Writes the received parts and verifies the checksum; returns the length without the checksum.
     private static func receive(
-        from client: ClusterClient, into output: OutputFile
+        _ format: SnapshotFormat, from client: ClusterClient, into output: OutputFile
     ) throws(CommandError) -> UInt64 {
         let digest = SHA256()
         var size: UInt64 = 0
         var progress: Progress?
         // The last part is the checksum, so each part is written only after the next one arrives.
         var last: [UInt8] = []
-        let request = SnapshotRequest.with { $0.wantsSQLite = true }
+        let request = SnapshotRequest.with {
+            $0.wantsSQLite = format == .sqlite
+            $0.wantsEtcd = format == .etcd
+        }
         try client.stream(.snapshot, request, hasTimeout: false) {
             (part: SnapshotPart) throws(CommandError) in
             if !last.isEmpty {

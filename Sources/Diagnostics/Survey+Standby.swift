@@ -96,7 +96,7 @@ extension Survey {
         return Finding(
             .standbyPromoted, impact: .critical,
             summary: "This cluster accepts writes, and so does its promoted standby (split brain).",
-            evidence: ["The cluster in --martlet-standby-of was promoted."],
+            evidence: ["The cluster in standby-of was promoted."],
             fix:
                 "Run \"martlet demote\" on the site that clients should not use, and then \"martlet resync\"."
         )
@@ -141,7 +141,7 @@ extension Survey {
                 .demoted, impact: .critical, summary: "The cluster is demoted, and refuses writes.",
                 evidence: failure,
                 fix:
-                    "Promote its standby, and name that in --martlet-standby-of here. If no standby was promoted, "
+                    "Promote its standby, and name that in standby-of here. If no standby was promoted, "
                     + "\"martlet demote --cancel\" accepts writes again. If the sites differ, run "
                     + "\"martlet resync\" here, and follow its advice.")
         case .promoted where record.strayRevision > 0:
@@ -154,7 +154,7 @@ extension Survey {
                 ],
                 fix:
                     "Move the remaining clients, copy the keys that you need, and stop the former source. This check "
-                    + "ends when that follows this cluster, or when you remove the --martlet-standby flags."
+                    + "ends when that follows this cluster, or with \"martlet config set standby-of=off\"."
             )
         default: return nil
         }
@@ -163,7 +163,7 @@ extension Survey {
     private var standbyFlags: Finding? {
         let configured = reporting.filter { $0.report.standby?.isConfigured == true }
         guard let phase = standby?.report.record.phase else {
-            guard leader != nil,
+            guard leader != nil, rollbackFinding == nil,
                 configured.contains(where: {
                     $0.report.standby?.record.phase == StandbyRecord.Phase.none
                 })
@@ -171,20 +171,27 @@ extension Survey {
             return Finding(
                 .standbyFlags, impact: .risk,
                 summary: "This cluster is not a standby: it follows no source, and accepts writes.",
-                evidence: configured.map { "\($0.name) has --martlet-standby-of." },
+                evidence: configured.map {
+                    "\($0.name) has a source in standby-of or --martlet-standby-of."
+                },
                 fix:
-                    "Before a switch between sites, this is expected until \"martlet demote\". Otherwise remove the "
-                    + "flag: only a new cluster starts as a standby.")
+                    "Before a switch between sites, this is expected until \"martlet demote\". Otherwise run "
+                    + "\"martlet config set standby-of=off\": only a new cluster starts as a standby."
+            )
         }
         let lacking = reporting.filter { $0.report.standby?.isConfigured != true }
         guard phase.isReadOnly, phase != .demoted, !lacking.isEmpty else { return nil }
         return Finding(
             .standbyFlags, impact: .risk,
             summary:
-                "The standby does not follow its source while a member without the flags leads.",
-            evidence: lacking.map { "\($0.name) lacks --martlet-standby-of." },
+                "The standby does not follow its source while a member that has none leads.",
+            evidence: lacking.map { name, report in
+                "\(name): \(report.standby?.relay?.misconfiguration ?? "it lacks --martlet-standby-of")."
+            },
             fix:
-                "Give all members the same --martlet-standby flags. Only \"martlet promote\" ends a standby."
+                "Upgrade any older member, and run \"martlet config set standby-of=URL\", as is also needed after a "
+                + "recovery. Or give all members the same --martlet-standby flags. Only \"martlet promote\" ends a "
+                + "standby."
         )
     }
 }

@@ -19,8 +19,23 @@ extension Configuration {
         ("peer-key-file", "member.key"), ("peer-trusted-ca-file", "ca.pem"),
     ]
 
+    /// Where the member keeps the cluster's recovery keys and credentials; nil if it keeps none.
+    ///
+    /// The dot keeps the folder in place when the data directory's contents are moved aside for a restore.
+    package var secretsDirectory: String? {
+        guard caDirectory.isEmpty else { return caDirectory }
+        // Members give them only to a peer whose certificate is for a member's host.
+        let recognizesPeers = !peerTLS.trustedCAFile.isEmpty && peerTLS.distinguishesMembers
+        return recognizesPeers && !administrators.isEmpty ? "\(dataDirectory)/.secrets" : nil
+    }
+
     /// Refuses settings with which the member would renew unused files, or could not recognize a host by its key.
     mutating func completeManagedCA(_ given: GivenSettings) throws(ConfigurationError) {
+        guard administrators.isEmpty || requiresClientCertificate && caDirectory.isEmpty else {
+            throw .conflict(
+                text:
+                    "--martlet-administrator needs --client-cert-auth, and is not for a managed CA")
+        }
         guard !caDirectory.isEmpty else { return }
         for (flag, file) in Self.managedFiles where given.text(flag) != "\(caDirectory)/\(file)" {
             throw .conflict(

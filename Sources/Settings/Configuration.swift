@@ -162,6 +162,8 @@ package struct Configuration: Sendable, Equatable {
     package var authTokenTTLSeconds = 0
     /// Whether Status and MemberList are allowed without authentication.
     package var allowsAnonymousStatus = false
+    /// The common names that may change the cluster settings, besides root.
+    package var administrators: [String] = []
 
     /// The k8s-dqlite settings, if this process runs as a replacement for k8s-dqlite.
     package internal(set) var k8sDqlite = K8sDqliteSettings()

@@ -66,7 +66,9 @@ package final class SourceFollower {
             }
             if isOn, store.record.rollback.isActive { return try advanceRollback() }
             rollback = nil
-            try isOn ? advance() : refuseTask("this cluster's leader lacks --martlet-standby-of")
+            try isOn
+                ? advance()
+                : refuseTask("this cluster's leader has no source: see standby-of in Settings.md")
         } catch {
             session = nil
             handle(store.cause(of: error), task: task)

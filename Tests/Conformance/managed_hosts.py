@@ -50,7 +50,7 @@ class ManagedHost:
     def __init__(self, site: Site) -> None:
         self.site, self.node = site, site.network.add()
         self.name, self.address = f"n{self.node + 1}", site.network.host(self.node)
-        self.folder = site.folder / self.name
+        self.folder, self.port = site.folder / self.name, 2379
         self.pki, self.settings = self.folder / "pki", self.folder / "martlet.env"
         self.clock = site.folder / f"{self.name}.clock"
         self.environment = clean_environment() | {"LD_PRELOAD": str(site.library), "WRONG_CLOCK": str(self.clock)}
@@ -108,7 +108,7 @@ class ManagedHost:
 
     def client(self, identity: grpc.ChannelCredentials | None = None, seconds: float = 20) -> Client:
         identity = identity or credentials(self.pki / "ca.pem", self.pki / "admin.pem", self.pki / "admin.key")
-        return Client(f"{self.address}:2379", credentials=identity, seconds=seconds)
+        return Client(f"{self.address}:{self.port}", credentials=identity, seconds=seconds)
 
     def shift_clock(self, seconds: int) -> None:
         self.clock.with_suffix(".new").write_text(str(seconds))

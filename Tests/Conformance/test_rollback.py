@@ -4,18 +4,24 @@ Belongs here: single nodes. Never here: the page's steps (test_rollback_manual.p
 (test_forwarding_history.py).
 """
 
+import random
+import re
 import subprocess
+import threading
+import time
 import urllib.request
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 
 import grpc
 import pytest
 
-from auth import Auth
+from auth import ROOT_PASSWORD, Auth, guarded
 from balancer import Balancer
 from client import Client, op_delete, op_put
 from cluster import OPTIONS, wait_until
 from migration import etcdctl, etcdutl, events, everything, fill, leases, martlet, refused, tool
+from schema import pb
 from server import Server, binary
 from status import finding
 from traffic import Traffic
@@ -26,10 +32,10 @@ pytestmark = pytest.mark.martlet
 class Sides:
     """A node that serves, and `count` etcds that are not restored yet."""
 
-    def __init__(self, stack, folder, count=1, bytes_per_second=0):
+    def __init__(self, stack, folder, count=1, bytes_per_second=0, latency=0):
         self.stack, self.snapshot = stack, folder / "back.db"
         self.etcds = [stack.enter_context(Server(executable=tool("etcd-3.5"), start=False)) for _ in range(count)]
-        self.links = [stack.enter_context(Balancer(None, bytes_per_second)) for _ in self.etcds]
+        self.links = [stack.enter_context(Balancer(None, bytes_per_second, latency)) for _ in self.etcds]
         self.server = stack.enter_context(Server(["--max-txn-ops=5000"]))
         self.server.flags.append("--martlet-standby-of=" + ",".join(link.endpoint for link in self.links))
         self.server.restart()
@@ -120,6 +126,112 @@ def test_writers_are_slowed_until_a_slow_etcd_has_caught_up(make):
     traffic.verify(theirs)
 
 
+@contextmanager
+def independent_writes(server, rate):
+    """Writes at that rate without waiting for responses; a twentieth are deletions. Yields the calls."""
+    calls, done = [], threading.Event()
+
+    def write(put, delete):
+        start, choice = time.monotonic(), random.Random(1)
+        while not done.wait(max(0, start + len(calls) / rate - time.monotonic())):
+            key = b"/nodes/%d" % choice.randrange(1500)
+            calls.append(delete.future(pb.DeleteRangeRequest(key=key).SerializeToString()) if len(calls) % 20 == 0
+                         else put.future(pb.PutRequest(key=key, value=bytes(200)).SerializeToString()))
+
+    with Client(server.endpoint) as client, ThreadPoolExecutor() as pool:
+        writer = pool.submit(write, *(client.channel.unary_unary(f"/etcdserverpb.KV/{name}")
+                                      for name in ("Put", "DeleteRange")))
+        try:
+            yield calls
+        finally:
+            done.set()
+        writer.result()
+        assert not [call.exception() for call in calls if call.exception()]
+
+
+@pytest.mark.target("forwarding")
+def test_the_replay_outruns_more_than_one_write_per_commit(make):
+    sides, rate, seconds = make(latency=0.008), 500, 20
+    fill(sides.ours, 150)
+    sides.begin()
+    sides.save()
+    first = sides.ours.revision() + 1
+    with independent_writes(sides.server, rate) as calls, Traffic([sides.ours]) as traffic:
+        wait_until(lambda: len(calls) > rate * seconds, "a backlog", 2 * seconds)
+        theirs, began = sides.restore(), time.monotonic()
+        output = martlet("rollback", sides.at).stdout
+        print(f"{output}It took {time.monotonic() - began:.1f} s, with a backlog of {seconds} s at {rate} per second.")
+    traffic.verify(theirs)
+    last = theirs.revision()
+    assert events(theirs, first, last) == events(sides.ours, first, last)
+    assert everything(theirs) == everything(sides.ours)
+    martlet("forward", "off", sides.at)
+    wait_until(lambda: leases(theirs) == leases(sides.ours), "equal leases")
+
+
+def test_a_load_that_is_too_high_is_reported_with_both_rates(make):
+    sides = make(bytes_per_second=20_000)
+    sides.begin()
+    sides.save()
+    with independent_writes(sides.server, 150) as calls:
+        wait_until(lambda: len(calls) > 150, "a backlog")
+        sides.restore()
+        said = refused("rollback", "--slow-for=30m", sides.at, saying="does not catch up")
+    written, replayed = map(int, re.search(r"clients write (\d+) per second, and etcd takes (\d+)", said).groups())
+    assert written > replayed > 0
+    assert "--slow-for" not in said
+
+
+def test_with_the_urls_of_etcd_it_needs_no_flag_and_saves_the_snapshot(tmp_path):
+    with (Server(["--auto-compaction-retention=48h"]) as server, Client(server.endpoint) as ours,
+          Server(executable=tool("etcd-3.5"), start=False) as etcd):
+        words = ["rollback", "--yes", f"--etcd={etcd.url}", f"--output={tmp_path}/back.db", f"--endpoints={server.url}"]
+        assert "--auto-compaction-retention=48h" in martlet(*words, "--dry-run").stdout
+        (tmp_path / "back.db").write_text("from an earlier attempt")
+        refused(*words, saying="back.db exists")
+        assert etcd.url not in martlet("config", "list", words[-1]).stdout
+        (tmp_path / "back.db").unlink()
+        with subprocess.Popen([binary(), *words], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as command:
+            assert any(b"Waiting for etcd" in line for line in command.stderr)
+            ours.compact(ours.put(b"/k").header.revision)
+            etcdutl("snapshot", "restore", tmp_path / "back.db", f"--data-dir={etcd.data_dir}")
+            etcd.start()
+            assert command.wait(90) == 0
+        with Client(etcd.endpoint) as theirs:
+            assert ours.put(b"/later").header.revision == theirs.get(b"/later").mod_revision == 3
+
+
+def test_nobody_is_told_to_replace_the_etcd_of_an_earlier_attempt(make, tmp_path):
+    sides = make()
+    sides.begin()
+    sides.save()
+    theirs = sides.restore()
+    sides.ours.put(b"/k")
+    wait_until(lambda: theirs.get(b"/k"), "the replay")
+    martlet("rollback", "--cancel", sides.at)
+    output = martlet("rollback", "--yes", f"--etcd=http://{sides.links[0].endpoint}", f"--output={tmp_path}/new.db",
+                     sides.at).stdout
+    assert "Rolled back" in output and "restore" not in output
+
+
+def test_turning_the_source_off_ends_a_rollback(make):
+    sides = make()
+    sides.begin()
+    martlet("config", "set", "standby-of=off", "--yes", sides.at)
+    assert "No rollback is in progress" in martlet("rollback", "--cancel", sides.at).stdout
+    wait_until(lambda: "rollback" not in martlet("status", sides.at, status=None).stdout, "the end of the finding")
+
+
+@pytest.mark.parametrize(("login", "saying"), [
+    ("root:old", "not that user's password"), ("plain:secret", "no user with the role root"), ("", "neither a login")])
+def test_the_dry_run_refuses_a_login_that_etcd_would_not_accept(login, saying):
+    with guarded() as (guard, server):
+        Auth(guard.root).add_user("plain", "secret")
+        server.flags += ["--martlet-standby-of=http://127.0.0.1:1", f"--martlet-standby-user={login}"]
+        server.restart()
+        refused("rollback", "--dry-run", f"--endpoints={server.url}", f"--user=root:{ROOT_PASSWORD}", saying=saying)
+
+
 @pytest.mark.parametrize(("cause", "saying"), [
     ("write", "a client has written"), ("compaction", "keeps its history only after"), ("users", "users or roles"),
     ("size", "limits that"), ("split", "separate clusters")])
@@ -147,6 +259,7 @@ def test_a_direct_write_during_the_replay_ends_it(make):
     theirs.put(b"/direct")
     wait_until(lambda: "gave up the rollback" in sides.server.log(), "the end of the rollback")
     assert sides.ours.put(b"/k").header.revision == 3
+    wait_until(lambda: "rollback was given up" in martlet("events", sides.at).stdout, "the event")
 
 
 def test_it_asks_first_and_ends_by_a_cancellation_or_its_limit(make):

@@ -47,16 +47,14 @@ class Operator:
         self.blocks = re.sub(r"\b(1?2379|2380)\b", lambda port: str(ports[port[0]]), page).split("```")[1::2]
         files = {"cacert": pairs.ca, "cert": pairs.client.cert, "key": pairs.client.key}
         self.environment = {f"ETCDCTL_{name.upper()}": path for name, path in files.items()}
-        for member in self.cluster.members:
-            member.flags += [f"--martlet-standby-{name}={value}"
-                             for name, value in (files | {"of": ",".join(self.endpoints)}).items()]
-            member.restart()
+        self.environment["ETCD"] = ",".join(f"https://{endpoint}" for endpoint in self.endpoints)
         for name in ("etcd", "etcdctl", "etcdutl"):
             (folder / name).symlink_to(tool(f"{name}-3.5"))
         (folder / "martlet").symlink_to(binary())
         self.cluster.wait_agreed()
         auth = Auth(self.cluster.client(0))
-        for user in ("root", "client"):
+        # The members present the certificate of their client port to etcd.
+        for user in ("root", "client", "server"):
             auth.add_user(user, "secret")
             auth.grant_role(user, "root")
         auth.enable()
@@ -79,14 +77,14 @@ class Operator:
         assert not check or shell.returncode == 0, output
         return output
 
-    def start_etcd(self, printed=()):
+    def start_etcd(self, printed=(), snapshots=("back.db",) * 3):
         """`printed` has the dry run's restore commands, which then replace that of the page."""
         tls = {"CERT_FILE": self.pairs.server.cert, "KEY_FILE": self.pairs.server.key,
                "TRUSTED_CA_FILE": self.pairs.ca, "CLIENT_CERT_AUTH": "true"}
         for number, host in enumerate(HOSTS):
             (folder := self.folder / host).mkdir()
-            (folder / "back.db").symlink_to(self.folder / "back.db")
-            script = self.commands("snapshot restore").replace("e1 HOST=127.0.0.1", f"e{number + 1} HOST={host}")
+            (folder / "back.db").symlink_to(self.folder / snapshots[number])
+            script = self.commands("NAME=e1").replace("e1 HOST=127.0.0.1", f"e{number + 1} HOST={host}")
             if printed:
                 script = re.sub(r"etcdutl (.*\\\n)+.*", printed[number], script)
             self.start(f"exec >log 2>&1{script}wait", folder,
@@ -136,12 +134,11 @@ def test_the_command_fails_no_request_and_ends_with_equal_stores(operator, megab
         ours.txn(success=[op_put(b"/data/%d/%d" % (part, n), random.randbytes(2500)) for n in range(100)])
     with Traffic([cluster.client(member) for member in cluster.members]) as traffic:
         api_server = start_api_server(operator, traffic) if is_full_size else None
-        members = re.search(r"--initial-cluster=\S+", operator.commands("snapshot restore"))[0]
+        members = re.search(r"--initial-cluster=\S+", operator.commands("NAME=e1"))[0]
         printed = re.findall("etcdutl .*", operator.run("--dry-run", members))
         began = time.monotonic()
         rollback = operator.start(operator.commands("rollback --yes"), stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        assert "Waiting for etcd" in rollback.stdout.readline()
-        operator.run("snapshot save")
+        assert any("Waiting for etcd" in line for line in iter(rollback.stdout.readline, ""))
         operator.start_etcd(printed)
         output = rollback.communicate(timeout=900 if is_full_size else 120)[0]
         ended = time.monotonic()
@@ -155,15 +152,28 @@ def test_the_command_fails_no_request_and_ends_with_equal_stores(operator, megab
         assert max(slowest, int(re.search(r"for (\d+) ms", output)[1]) / 1000) < 2
     theirs = operator.etcd(0)
     traffic.verify(theirs)
-    revision = ours.revision()
-    assert len({hashlib.sha256(b"".join(everything(side, revision))).digest() for side in (ours, theirs)}) == 1
+    revision, sides = ours.revision(), [ours, *map(operator.etcd, range(3))]
+    assert len({hashlib.sha256(b"".join(everything(side, revision))).digest() for side in sides}) == 1
     # A standby that does not forward lists its own leases.
     assert operator.start(f"martlet forward off --endpoints={cluster.endpoints}").wait() == 0
     wait_until(lambda: leases(ours) == leases(theirs), "equal leases")
 
 
+def test_members_of_etcd_from_different_snapshots_are_refused(operator):
+    command = operator.commands("rollback --yes").strip()
+    for name in "older.db", "back.db":
+        rollback = operator.start(f"{command} --output={name}", stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        assert any("Waiting for etcd" in line for line in iter(rollback.stdout.readline, ""))
+        operator.cluster.client(0).put(name.encode())
+    operator.start_etcd(snapshots=["back.db", "back.db", "older.db"])
+    output = rollback.communicate(timeout=120)[0]
+    assert rollback.returncode == 1 and "from one snapshot" in output, output
+
+
 def test_the_steps_by_hand_make_one_cluster(operator):
     operator.cluster.client(0).put(b"/before")
+    setting = f"martlet config set standby-of=$ETCD --endpoints={operator.cluster.endpoints}"
+    assert operator.start(setting).wait() == 0
     operator.run("martlet demote")
     operator.start_etcd()
     wait_until(lambda: operator.run("member list", check=False).count(" started") == 3, "three members of one etcd")

@@ -79,7 +79,7 @@ import Testing
     private static let ownNames = [
         "martlet-anonymous-status", "martlet-failover-timeout", "martlet-failover-adaptive",
         "martlet-quorum-first", "martlet-leader-priority", "martlet-ca-dir",
-        "martlet-backup-key-file",
+        "martlet-backup-key-file", "martlet-administrator",
         "martlet-status-page", "martlet-close-when-isolated", "martlet-close-when-sick",
         "martlet-voter-replacement-timeout",
         "martlet-never-vote", "martlet-failure-domain", "martlet-client-loops",

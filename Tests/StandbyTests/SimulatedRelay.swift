@@ -25,6 +25,7 @@ final class SimulatedRelay: RelayHost {
         logic = SourceRelay(
             simulation.options, member: rig.rig.replica.settings.identity.member,
             pages: rig.rig.pages, status: rig.rig.status, host: self)
+        rig.rig.status.relay.hasSource = true
         rig.router.context.relay = { [weak self] request, done in
             self?.calls.append(
                 (request, { [weak self] outcome in self?.rig.loop.later { done(outcome) } }))

@@ -47,7 +47,7 @@ struct BackupSource {
         if let member, let file = configuration?.backup.keyFile, !file.isEmpty {
             held = Result { try RecoveryKey.all(inFile: member.path(file)) }.orNil ?? []
             expectsEncryption = true
-        } else if let member, let path = configuration?.caDirectory, !path.isEmpty,
+        } else if let member, let path = configuration?.secretsDirectory,
             case let folder = CAFolder(member.path(path)),
             let config = Result(catching: folder.backupConfig).orNil
         {

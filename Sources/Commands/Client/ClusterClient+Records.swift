@@ -17,7 +17,11 @@ extension ClusterClient {
         explain: (ClientError) -> String? = { _ in nil }
     ) throws(CommandError) -> Response {
         guard let response: Response = try callIfImplemented(method, request, explain: explain)
-        else { throw .refused(unsupported) }
+        else {
+            let hint =
+                "if ETCDCTL_ENDPOINTS names an etcd, unset that and etcd's other variables. Otherwise, "
+            throw .refused((endpoints.isFromVariable ? hint : "") + unsupported)
+        }
         return response
     }
 

@@ -16,7 +16,8 @@ struct ConfigClient {
     static let credentialsFlag = CommandFlag(
         "send-credentials", default: "false",
         help:
-            "Store this shell's AWS access key, region, endpoint, addressing style and CA bundle on all members."
+            "Store this shell's AWS access key, region, endpoint, addressing style and CA bundle on all members. "
+            + "With standby-of, store etcdctl's certificate and login instead, which are then the source's."
     )
 
     private let client: ClusterClient
@@ -51,7 +52,7 @@ struct ConfigClient {
     {
         guard try flags.boolean(credentialsFlag.name) else { return nil }
         guard let place else {
-            throw .usage("--send-credentials needs backup-s3=s3://BUCKET/PREFIX")
+            throw .usage("--send-credentials needs backup-s3=s3://BUCKET/PREFIX, or standby-of=URL")
         }
         guard let credentials = try BucketCredentials(ofShellFor: place) else {
             throw .refused(
@@ -59,6 +60,16 @@ struct ConfigClient {
                     + "AWS settings, and omit the flag: see S3.md")
         }
         return credentials
+    }
+
+    /// Throws unless every member is up, and would follow the setting standby-of.
+    static func requireSourceSetting(in survey: Survey) throws(CommandError) {
+        guard let member = survey.members.first(where: { $0.report?.config?[.source] == nil })
+        else { return }
+        throw .refused(
+            RowText.line(
+                "\(member.name) is down, or runs a release without the setting standby-of: start, upgrade or "
+                    + "remove it"))
     }
 
     /// Commits a change, and waits until the members that respond follow it.
@@ -170,8 +181,8 @@ struct ConfigClient {
         ) { error in
             guard error == .refused(EtcdError.administratorRequired.status) else { return nil }
             return
-                "this needs the administrator's certificate: run it as root on a member with a managed CA, or "
-                + "with the admin folder of \"martlet init\""
+                "this needs the administrator's certificate: run it as root on a member with a managed CA, "
+                + "with the admin folder of \"martlet init\", or with one that --martlet-administrator names"
         }
         guard response.refusal.isEmpty else { throw .refused(RowText.line(response.refusal)) }
         return response

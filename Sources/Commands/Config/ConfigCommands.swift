@@ -77,23 +77,51 @@ enum ConfigCommands {
                     ))
             }
         }
-        try apply(changes, try ConfigClient.credentials(for: changes[.bucket]??.text, flags), flags)
+        guard changes[.source] != nil, try flags.boolean(ConfigClient.credentialsFlag.name) else {
+            let credentials = try ConfigClient.credentials(for: changes[.bucket]??.text, flags)
+            return try apply(changes, credentials, by: ConfigClient(flags), flags)
+        }
+        guard words.count == 1, !flags.isGiven("endpoints"), let member = LocalMember.find() else {
+            throw .usage(
+                "with --send-credentials, set standby-of alone, as root on a member, and without --endpoints"
+            )
+        }
+        let local = EndpointFlags(local: member)
+        var source = try NewSource(at: words[0].splitOnce(at: "=").1 ?? "", flags)
+        guard
+            source.settings.certFile.isEmpty || source.settings.certFile != local.asSource.certFile
+        else {
+            throw .usage(
+                "the certificate is this cluster's own: unset the variables of \"martlet env\"")
+        }
+        guard source.secret != nil else {
+            throw .usage(
+                "--send-credentials needs the source's --cacert, --cert and --key, or its --user")
+        }
+        let client = ConfigClient(local)
+        // The etcd of a later rollback does not run yet.
+        if try client.survey().standby?.report.record.phase.isReadOnly == true {
+            try source.probe()
+        }
+        try apply([.source: source.config.value], source: source, by: client, flags)
     }
 
     private static func unset(_ flags: CommandFlags) throws(CommandError) {
         var changes: [ClusterSetting: SettingValue?] = [:]
         for name in flags.files { changes[try setting(name)] = .some(nil) }
-        try apply(changes, nil, flags)
+        try apply(changes, by: ConfigClient(flags), flags)
     }
 
     /// - Parameter changes: a nil value removes the setting.
     private static func apply(
-        _ changes: [ClusterSetting: SettingValue?], _ credentials: BucketCredentials?,
-        _ flags: CommandFlags
+        _ changes: [ClusterSetting: SettingValue?], _ credentials: BucketCredentials? = nil,
+        source: NewSource? = nil, by client: ConfigClient, _ flags: CommandFlags
     ) throws(CommandError) {
-        let client = try ConfigClient(flags)
         let record = try client.read().record
         let survey = try client.survey()
+        if let source = changes[.source] ?? nil, source.text != ClusterSetting.off {
+            try ConfigClient.requireSourceSetting(in: survey)
+        }
         let older = survey.members.filter { $0.report != nil && $0.report?.config == nil }.map(
             \.name)
         guard older.isEmpty || changes.values.allSatisfy({ $0 == nil }) else {
@@ -120,10 +148,12 @@ enum ConfigCommands {
                 of: place, isReadable: credentials != nil, besides: record, flags)
         }
         try ConfigClient.confirm(consequences, flags)
-        try client.change(secrets: .with { $0.credentials = [credentials?.text].compactMap { $0 } })
-        { change, _ in
+        let secrets = [credentials?.text, source?.secret].compactMap { $0 }
+        try client.change(secrets: .with { $0.credentials = secrets }) { change, record in
             for (setting, value) in ordered {
-                if setting.isOfBackups {
+                if setting == .source {
+                    change.source = source?.config ?? record.source.naming(value?.text ?? "")
+                } else if setting.isOfBackups {
                     change.backup.values[setting] = value
                 } else {
                     change.values[setting] = value
@@ -139,6 +169,12 @@ enum ConfigCommands {
                 RowText.line(
                     "\(setting.rawValue) \(value.map { "is \($0.text)" } ?? "follows the flags")"))
         }
+        advise(after: changes, record, survey)
+    }
+
+    private static func advise(
+        after changes: [ClusterSetting: SettingValue?], _ record: ConfigRecord, _ survey: Survey
+    ) {
         if changes[.bucket] ?? nil != nil,
             survey.reporting.contains(where: { $0.report.config?.key == "" })
         {
@@ -196,7 +232,7 @@ enum ConfigCommands {
         of setting: ClusterSetting, becoming value: SettingValue?, _ record: ConfigRecord,
         _ survey: Survey
     ) -> String? {
-        let stored = (record.values + record.backup.values)[setting]
+        let stored = record.allValues[setting]
         guard value != stored else { return nil }
         func number(_ text: String) -> Int64? {
             if case .success(let value) = Result(catching: { try setting.parse(text) }) {
@@ -231,6 +267,15 @@ enum ConfigCommands {
             case .bucket where now.text != "none":
                 return
                     "Backups will no longer go to the present bucket. Its files stay, and undo needs --from for them."
+            case .source where now.text != ClusterSetting.off && next != now.text:
+                let standby = report.standby?.record ?? .empty
+                guard standby.phase.isReadOnly || standby.rollback.isActive else { return nil }
+                return "The cluster will stop using \(now.text). "
+                    + (next == ClusterSetting.off
+                        ? "It" : "Unless the new value leads to the same source, it")
+                    + (standby.relays
+                        ? " then serves neither writes nor linearizable reads."
+                        : " then stops following, or ends its rollback.")
             default: return nil
             }
         }
@@ -251,10 +296,12 @@ enum ConfigCommands {
             let members = flagValues(of: setting, survey, bucket: response.flagBucket)
             let given = members.filter(\.isGiven)
             let distinct = Set(members.map(\.text))
-            let stored = (record.values + record.backup.values)[setting]?.text
+            let stored = record.allValues[setting]?.text
             let value = stored ?? (distinct.count == 1 ? distinct.first : nil)
             let origin = stored != nil ? "cluster" : given.isEmpty ? "default" : "flag"
-            let inactive = record.inherited.values[setting]?.text
+            let inactive =
+                setting == .source && record.source.isPaused
+                ? record.source.text : record.inherited.values[setting]?.text
             let shown = stored != nil ? given : value == nil ? members : []
             let groups = Set(shown.map(\.text)).sorted().map { text in
                 "\(text) on \(shown.filter { $0.text == text }.map(\.member).joined(separator: ", "))"

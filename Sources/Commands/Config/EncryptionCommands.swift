@@ -15,8 +15,9 @@ enum EncryptionCommands {
             spec: CommandSpec(
                 usage: "backup encrypt", purpose: "encrypt the backups, and print the recovery key",
                 summary: """
-                    Turns on encryption of scheduled backups and of the archive, in a cluster with a managed CA, and
-                    prints the recovery key. Every member must be up. Other clusters use --martlet-backup-key-file.
+                    Turns on encryption of scheduled backups and of the archive, and prints the recovery key. It needs
+                    a managed CA or --martlet-administrator, and every member must be up. Other clusters use
+                    --martlet-backup-key-file.
                     """,
                 fileCount: 0,
                 flags: [

@@ -18,9 +18,18 @@ struct MemberPlan: Equatable {
     static let syntax = "NAME=HOST[:PORT]"
     /// The longest common name that a certificate can have.
     private static let nameBytesMax = 64
+    /// The default client port of a standby, whose host may also run its source.
+    static let standbyPort = 12379
+
+    /// The default client port beside members with these peer ports; nil for etcd's.
+    static func clientPort(besidePeers ports: [Int]) -> Int? {
+        Set(ports) == [standbyPort + 1] ? standbyPort : nil
+    }
 
     /// Reads NAME=HOST, NAME=HOST:PORT or NAME=HOST:PORT:PEER_PORT:METRICS_PORT.
-    init(_ word: String) throws(CommandError) {
+    ///
+    /// - Parameter port: the client port if the word has none; nil for etcd's.
+    init(_ word: String, port: Int? = nil) throws(CommandError) {
         func invalid(_ expected: String) -> CommandError {
             .usage("\"\(RowText.line(word))\" is not valid: expected \(expected)")
         }
@@ -37,7 +46,7 @@ struct MemberPlan: Equatable {
         let given = address[end...].split(separator: ":", omittingEmptySubsequences: false)
             .dropFirst()
             .map { UInt16($0).map(Int.init) ?? 0 }
-        let ports = given.count > 1 ? given : (0..<3).map { (given.first ?? 2379) + $0 }
+        let ports = given.count > 1 ? given : (0..<3).map { (given.first ?? port ?? 2379) + $0 }
         guard ports.count == 3, ports.allSatisfy((1...65_535).contains) else {
             throw invalid("one port from 1 to 65533, or three: for clients, peers and metrics")
         }

@@ -238,11 +238,11 @@ enum ApplicationCommands {
                 record.keys(named: name).isEmpty
                 ? "The leader's release does not remember the key, so only \"martlet ca rotate\" can lock it out."
                 : "To lock it out, repeat this command with --now."
-            return Console.printLine(
-                """
-                \(RowText.line(name)) can no longer renew its certificate, which works until it expires.
-                \(remedy)
-                """)
+            let effect =
+                record.isGuest(name)
+                ? "The certificates from etcd's CA work until the end of the next rotation."
+                : "\(RowText.line(name)) can no longer renew its certificate, which works until it expires."
+            return Console.printLine("\(effect)\n\(remedy)")
         }
         let response = try client.call(.lockOut) { $0.name = name }
         let keys = response.record.keys(named: name)
@@ -260,5 +260,9 @@ enum ApplicationCommands {
         client.awaitBackup(of: response.record)
         Console.printLine(
             "All members refuse the key of \(RowText.line(name)), and have closed its connections.")
+        guard !response.record.guestCAs.isEmpty else { return }
+        Console.printLine(
+            "A certificate with that name from etcd's CA still works, until you lock out \(CARecord.guestName)."
+        )
     }
 }

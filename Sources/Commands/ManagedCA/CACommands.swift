@@ -36,7 +36,11 @@ enum CACommands {
             [client.name, kind, client.pin, client.issuer, Units.time(seconds: client.expires)]
         }
         let clients =
-            record.clients.map { row($0, $0.pin.isEmpty ? "withdrawn" : "application") }
+            record.clients.map {
+                row(
+                    $0,
+                    $0.pin.isEmpty ? "withdrawn" : $0.guestCA.isEmpty ? "application" : "client-ca")
+            }
             + record.liveWithdrawn(now: WallClock.secondsSince1970).map {
                 row($0, $0.isLockedOut ? "locked-out" : "withdrawn")
             }

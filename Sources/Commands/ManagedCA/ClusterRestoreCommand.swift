@@ -123,8 +123,6 @@ enum ClusterRestoreCommand {
         }
         let (node, configuration) = try host.member()
         try JoinCommand.checkNoData(on: host, node, configuration, mayBeUnfinished: true)
-        let plan = try host.plan(flags, name: configuration.name, detected: HostAddresses.reachable)
-        try host.checkPorts(of: plan, besides: configuration)
         let shared = try InitCommand.hosts(flags)
         let lost = try LostCluster(flags: flags, source: source)
         guard !lost.record.ca.isEmpty else {
@@ -132,6 +130,11 @@ enum ClusterRestoreCommand {
                 "the cluster did not manage its CA, so use \"martlet snapshot restore\": see Backup.md"
             )
         }
+        let ports = lost.record.peerURLs.compactMap { EndpointURL(valid: $0)?.port }
+        let plan = try host.plan(
+            flags, name: configuration.name, detected: HostAddresses.reachable,
+            port: MemberPlan.clientPort(besidePeers: ports))
+        try host.checkPorts(of: plan, besides: configuration)
         let settings = try host.settings(
             of: plan, changes: JoinCommand.inherited(lost.record.flags))
         let member = try host.member(with: settings)

@@ -24,20 +24,40 @@ enum CreateCommand {
                 and prints the command for the other hosts. The cluster holds its own CA, and renews its members'
                 certificates. Without a systemd service, it writes the files and says how to start the member. After
                 an interruption, run it again.
+
+                With --standby-of, the cluster is a standby of that etcd, on port 12379. The certificate and the login
+                are then those for etcd, as in etcdctl, and all members get them.
                 """,
             fileCount: 0,
             flags: ManagedHost.flags + [
                 CommandFlag(
                     "data-dir", default: "",
                     help: "Data directory of the node, if no settings name it."),
+                CommandFlag(
+                    "standby-of", default: "",
+                    help: "Client URLs of the etcd or Martlet cluster to follow."),
                 ConfigClient.yesFlag,
-            ]),
+            ] + NewSource.flags),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
+        guard WallClock.secondsSince1970 >= ManagedCA.earliestPlausibleTime else {
+            throw .refused("the clock of this host is years behind: set it, and try again")
+        }
         let host = try ManagedHost(flags)
         let deadline = try flags.deadline(after: "wait")
-        if try host.isManaged() { try host.checkUnchanged(flags) } else { try convert(host, flags) }
+        let isStandby = try host.member().configuration.standby.isOn || flags.isGiven("standby-of")
+        if !flags.isGiven("standby-of") {
+            try flags.refuse(NewSource.flags.map(\.name), "needs --standby-of")
+        }
+        if try host.isManaged() {
+            try host.checkUnchanged(flags)
+            if flags.isGiven("standby-of") { try StandbyCreation.checkRepeated(on: host, flags) }
+        } else if isStandby {
+            try StandbyCreation.run(on: host, flags)
+        } else {
+            try convert(host, flags)
+        }
         try finishMove(on: host)
         guard try host.start() else {
             return Console.printLine(
@@ -47,12 +67,18 @@ enum CreateCommand {
         let survey = try start.wait(until: deadline).survey
         let urls = start.endpoints.urls.map(\.description).joined(separator: ",")
         Console.printLine("This host serves clients at \(urls).")
+        if let text = survey.standbyText { Console.printLine(RowText.line("Standby: \(text).")) }
         try TokenCommands.invite(
             Int64(max(1, 3 - survey.members.count)), seconds: TokenCommands.defaultSeconds,
             by: CAClient(start.endpoints))
     }
 
     private static func convert(_ host: ManagedHost, _ flags: CommandFlags) throws(CommandError) {
+        guard !host.runsEtcd else {
+            throw .refused(
+                "etcd.service runs on this host, and its clients would not find their data in a new cluster. To "
+                    + "move them, add --standby-of with its URLs: see FromEtcd.md")
+        }
         var (node, configuration) = try host.member()
         if flags.isGiven("data-dir") {
             configuration.dataDirectory = InputFile.absolute(flags.text("data-dir"))
@@ -63,9 +89,6 @@ enum CreateCommand {
         let old = node.path(configuration.dataDirectory)
         let plan = try host.plan(flags, name: configuration.name, detected: HostAddresses.reachable)
         let shared = try InitCommand.hosts(flags)
-        guard WallClock.secondsSince1970 >= ManagedCA.earliestPlausibleTime else {
-            throw .refused("the clock of this host is years behind: set it, and try again")
-        }
         let hasStore = try StoppedStore.exists(in: old)
         let target = hasStore && !isMovable(old, configuration, on: host) ? old : host.dataDirectory
         try checkUnused(host, unless: old)
@@ -113,22 +136,29 @@ enum CreateCommand {
             }
             let ca = try createCA(for: plan, sharing: shared, in: host.folder)
             try host.folder.renew(name: plan.name, hosts: plan.hosts)
+            try host.folder.store(initialSource: nil)
             if !hasStore { try LocalStore.bootstrap(plan, in: target, token: ca) }
             try host.write(settings: settings)
         }
+    }
+
+    static func retentionNotice(_ settings: String, on host: ManagedHost) throws(CommandError)
+        -> String
+    {
+        let name = "ETCD_AUTO_COMPACTION_RETENTION"
+        return
+            "History is compacted (\(name)=\(try host.member(with: settings).environment[name] ?? ""))."
     }
 
     private static func confirm(
         _ plan: MemberPlan, _ settings: String, data: String, on host: ManagedHost,
         _ flags: CommandFlags, asks: () -> Bool
     ) throws(CommandError) {
-        let retention =
-            try host.member(with: settings).environment["ETCD_AUTO_COMPACTION_RETENTION"] ?? ""
         Console.printLine(
             """
             \(plan.name) becomes the first member of a cluster with mutual TLS, and \(data).
             Clients will need a certificate from "martlet ca issue", and the address \(plan.client).
-            Plain connections will be refused. History is compacted (ETCD_AUTO_COMPACTION_RETENTION=\(retention)).
+            Plain connections will be refused. \(try retentionNotice(settings, on: host))
             """)
         guard try flags.boolean("yes") || !asks() || Console.confirm("Continue?") else {
             throw .refused("nothing was changed; --yes skips the question")
@@ -136,7 +166,7 @@ enum CreateCommand {
     }
 
     /// Refuses to start beside the remains of a member; an interrupted run leaves only an identity there.
-    private static func checkUnused(_ host: ManagedHost, unless old: String) throws(CommandError) {
+    static func checkUnused(_ host: ManagedHost, unless old: String) throws(CommandError) {
         let layout = try DataLayout(host.dataDirectory)
         guard old != host.dataDirectory,
             InputFile.isFile("\(layout.folder)/db") || layout.isUnmounted
@@ -147,9 +177,12 @@ enum CreateCommand {
     }
 
     /// Returns the CA's pin; one that exists is kept, because clients may have its certificates.
-    static func createCA(for plan: MemberPlan, sharing hosts: [String], in folder: CAFolder)
-        throws(CommandError) -> String
-    {
+    ///
+    /// - Parameter guests: the other CAs that the client ports are to trust.
+    static func createCA(
+        for plan: MemberPlan, sharing hosts: [String], guests: [Certificate] = [],
+        in folder: CAFolder
+    ) throws(CommandError) -> String {
         var record = try folder.record()
         guard record.hosts.count <= 1 else {
             throw .refused(
@@ -160,6 +193,16 @@ enum CreateCommand {
             try folder.add(keys: ca.key.pem, among: [ca.authority.pin])
             record.authorities = [ca.authority]
             record.generation = 1
+        }
+        record.clients.removeAll { !$0.guestCA.isEmpty }
+        record.clients += guests.map { guest in
+            .with {
+                $0.name = CARecord.guestName
+                $0.pin = guest.pin
+                $0.issuer = record.authorities[0].pin
+                $0.expires = guest.notAfter
+                $0.guestCA = guest.pem
+            }
         }
         try folder.found(record, as: plan.name, sharing: hosts)
         return record.authorities[0].pin

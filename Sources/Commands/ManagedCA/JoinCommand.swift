@@ -101,7 +101,8 @@ enum JoinCommand {
         try checkNoData(on: host, node, configuration)
         let source = try presenter.connect().localAddress.map(HostAddresses.lasting)
         let plan = try host.plan(
-            flags, name: configuration.name, detected: [source].compactMap { $0 })
+            flags, name: configuration.name, detected: [source].compactMap { $0 },
+            port: MemberPlan.clientPort(besidePeers: presenter.addresses.map(\.port)))
         let hosts = plan.hosts + (try InitCommand.hosts(flags))
         _ = try host.settings(of: plan, changes: [])
         try host.checkPorts(of: plan, besides: configuration)

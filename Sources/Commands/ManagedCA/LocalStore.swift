@@ -10,6 +10,8 @@ internal import Storage
 struct LocalStore {
     let hasKeys: Bool
     let memberCount: Int
+    /// Whether it has no history, users, leases, v2 keys or settings; unknown, and false, while its member runs.
+    private(set) var isUnused = false
     /// The pins of the CAs in its record; unknown, and empty, while its member runs.
     private(set) var cas: [String] = []
 
@@ -20,6 +22,7 @@ struct LocalStore {
         do throws(CommandError) {
             let store = try StoppedStore(path, writes: false, logFolder: configuration.logFolder)
             _ = try store.applyUncommitted()
+            let isBlank = try store.read(Self.isBlank)
             (hasKeys, memberCount, cas) = try store.read { (connection) throws(StorageError) in
                 var firstKey: UInt8 = 0
                 let keys = try withUnsafeBytes(of: &firstKey) { (first) throws(StorageError) in
@@ -34,9 +37,21 @@ struct LocalStore {
                     try CARecord(storedOn: connection).authorities.map(\.pin)
                 )
             }
+            let revision = store.opened.pages.tipState.header.revision
+            isUnused =
+                isBlank && !hasKeys && memberCount <= 1 && revision <= 1
         } catch .store(.disk(.locked), _) {
             (hasKeys, memberCount) = try Self.ask(member, about: path)
         }
+    }
+
+    private static func isBlank(_ connection: Connection) throws(StorageError) -> Bool {
+        var leaseCount = 0
+        try LeaseTable(connection: connection).forEach { _ in leaseCount += 1 }
+        let users = try AuthState.read(on: connection)
+        let settings = try ConfigRecord(storedOn: connection).allValues
+        let rules = try MetaTable(connection: connection).bytes(.quotaRules)
+        return leaseCount == 0 && users.revision <= 1 && settings.isEmpty && rules == nil
     }
 
     private static func ask(_ member: LocalMember, about path: String) throws(CommandError) -> (

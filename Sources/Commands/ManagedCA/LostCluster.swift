@@ -109,7 +109,8 @@ struct LostCluster {
         let unknown = record.flagNames.isEmpty ? "any --san" : "a --san of a single host"
         let listed = names.isEmpty ? "" : "\(names.joined(separator: ", ")), and "
         // The backup flags return as cluster settings.
-        let restored = member.givenFlags + ClusterSetting.allCases.map(\.flag)
+        let restored =
+            member.givenFlags + ClusterSetting.allCases.filter { $0 != .source }.map(\.flag)
         let flags = record.flagNames.filter { !restored.contains($0) }.map { "--\($0)" }
         var losses = [
             "names in certificates: \(listed)\(unknown). Pass those that clients use with --san"
@@ -118,6 +119,12 @@ struct LostCluster {
             losses.append("flags, other than those for backups, compaction, limits and timeouts")
         } else if !flags.isEmpty {
             losses.append("flags: \(flags.joined(separator: ", "))")
+        }
+        if record.config.source.isOn ?? record.flagNames.contains(ClusterSetting.source.flag) {
+            losses.append(
+                "the source of a standby: the restored cluster accepts writes itself. If the lost "
+                    + "one was not promoted, and that source runs, use \"martlet cluster create --standby-of\" instead"
+            )
         }
         return losses
     }

@@ -56,10 +56,6 @@ struct ManagedHost {
         hasService =
             isDefault && LocalMember.hasSystemd
             && UnitProperties(Self.unit).map { $0["LoadState"] != "not-found" } == true
-        guard !isDefault || UnitProperties("etcd.service")?.isRunning != true else {
-            throw .refused(
-                "etcd.service runs on this host, and this command sets up only martlet.service")
-        }
         for path in [state, DataDirectory.parent(of: settingsFile)]
         where !InputFile.isDirectory(path) {
             try refusingOnError { try DataDirectory.make(path, PosixDisk()) }
@@ -183,9 +179,11 @@ struct ManagedHost {
 
     // MARK: the member's name and address
 
-    /// - Parameter detected: this host's addresses, of which exactly one is needed without --address.
-    func plan(_ flags: CommandFlags, name: String, detected: [String]) throws(CommandError)
-        -> MemberPlan
+    /// - Parameters:
+    ///   - detected: this host's addresses, of which exactly one is needed without --address.
+    ///   - port: the client port unless --address has one; nil for etcd's.
+    func plan(_ flags: CommandFlags, name: String, detected: [String], port: Int? = nil)
+        throws(CommandError) -> MemberPlan
     {
         let name = flags.isGiven("name") ? flags.text("name") : name
         guard flags.isGiven("address") || detected.count == 1 else {
@@ -195,8 +193,8 @@ struct ManagedHost {
                     : "this host has several addresses (\(detected.joined(separator: ", ")))")
                     + ": name the one for the cluster with --address")
         }
-        var plan = try MemberPlan(
-            "\(name)=\(flags.isGiven("address") ? flags.text("address") : detected[0])")
+        let address = flags.isGiven("address") ? flags.text("address") : detected[0]
+        var plan = try MemberPlan("\(name)=\(address)", port: port)
         try InitCommand.check([plan])
         plan.isBehindNAT = HostAddresses.isRemote(plan.peer.host)
         return plan
@@ -206,7 +204,9 @@ struct ManagedHost {
     func checkUnchanged(_ flags: CommandFlags) throws(CommandError) {
         let configuration = try member().configuration
         let url = configuration.initialAdvertisePeerURLs.first
-        let plan = try plan(flags, name: configuration.name, detected: [url?.host ?? ""])
+        let port = MemberPlan.clientPort(besidePeers: [url?.port ?? 0])
+        let plan = try plan(
+            flags, name: configuration.name, detected: [url?.host ?? ""], port: port)
         let certificate = readableCertificates(in: folder.certificateFile(of: .member)).first
         let hosts = try InitCommand.hosts(flags)
         guard
@@ -241,6 +241,8 @@ struct ManagedHost {
     }
 
     // MARK: the service
+
+    var runsEtcd: Bool { isDefault && UnitProperties("etcd.service")?.isRunning == true }
 
     var isServiceRunning: Bool { hasService && UnitProperties(Self.unit)?.isRunning == true }
 

@@ -184,7 +184,9 @@ enum RotateCommand {
     }
 
     private static func instruct(_ record: CARecord) {
-        let late = record.clientsToRenew(now: WallClock.secondsSince1970)
+        let late = record.clientsToRenew(now: WallClock.secondsSince1970).filter {
+            !record.isGuest($0)
+        }
         Console.printLine(
             RowText.line(
                 "All members trust the new CA. These have its key: \(record.hosts.map(\.name).joined(separator: ", "))."
@@ -202,6 +204,7 @@ enum RotateCommand {
                     "Run \"martlet ca renew\" with the folder of: \(late.joined(separator: ", ")).")
             )
         }
+        if !record.guestCAs.isEmpty { Console.printLine("\(CARecord.guestAdvice).") }
         Console.printLine(
             """
             Restart the applications that read ca.pem only at startup, as kube-apiserver does.

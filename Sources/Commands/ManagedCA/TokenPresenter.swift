@@ -12,7 +12,7 @@ internal import Transport
 
 struct TokenPresenter {
     let token: JoinToken
-    private let addresses: [(host: String, port: Int)]
+    let addresses: [(host: String, port: Int)]
 
     /// How long a cluster may be without a leader, or too busy.
     private static let retryNanoseconds: UInt64 = 45_000_000_000

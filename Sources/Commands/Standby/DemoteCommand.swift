@@ -14,8 +14,8 @@ enum DemoteCommand {
             purpose: "make a cluster read-only, to switch to its standby",
             summary: """
                 Fences a Martlet cluster: it refuses writes, lease renewals and linearizable reads, and expires no
-                lease. "martlet promote" on its standby then needs no waiting. If the members of the demoted cluster
-                name that standby in --martlet-standby-of, they follow it once it is promoted.
+                lease. "martlet promote" on its standby then needs no waiting. If the demoted cluster names that
+                standby in its setting standby-of, it follows the standby once that is promoted.
                 """,
             fileCount: 0,
             flags: [

@@ -71,18 +71,23 @@ enum RelayCommands {
     }
 
     static let certificateQuestion =
-        "Every certificate that the standby's --trusted-ca-file accepts will be able to write to the source. "
-        + "Does the source trust the same CAs, with the same restrictions?"
+        "Every certificate that the standby accepts will be able to write to the source. "
+        + "Are all of them meant to, without the source's own restrictions on certificates?"
 
     /// The state of every member's relay; throws unless all are up, and their settings allow relaying.
-    static func states(in survey: Survey) throws(CommandError) -> [RelayState] {
+    ///
+    /// - Parameter needsSource: false to pass members that have no source yet.
+    static func states(in survey: Survey, needsSource: Bool = true) throws(CommandError)
+        -> [RelayState]
+    {
         try survey.members.map { (member) throws(CommandError) in
             let name = RowText.line(member.name)
             guard let relay = member.report?.standby?.relay else {
                 throw .refused(
                     "\(name) is down or runs an older release: start, upgrade or remove it")
             }
-            guard relay.misconfiguration.isEmpty else {
+            let isUnset = !needsSource && member.report?.standby?.isConfigured == false
+            guard relay.misconfiguration.isEmpty || isUnset else {
                 throw .refused("\(name) cannot forward: \(RowText.line(relay.misconfiguration))")
             }
             return relay

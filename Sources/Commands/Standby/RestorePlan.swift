@@ -14,32 +14,70 @@ struct RestorePlan {
     private static let operationsMin: Int64 = 128
     private static let quotaBytesMin: Int64 = 2 << 30
 
+    let verifiesCertificates: Bool
+    /// Whether the members have to be given the URLs of etcd.
+    let needsSetting: Bool
     private let survey: Survey
     private let targets: [RollbackTarget]
     /// The same for every run until the switch, and different from that of the former source.
     private let token: String
 
     /// Throws unless all members can take part in a rollback.
-    init(_ survey: Survey, epoch: UInt64) throws(CommandError) {
+    ///
+    /// - Parameter etcd: the client URLs that the members are about to get; nil for those that they have.
+    init(by client: StandbyClient, epoch: UInt64, etcd: [String]?) throws(CommandError) {
+        var survey: Survey
+        var poll = Poll(seconds: 10)
+        repeat {
+            survey = try client.survey()
+        } while survey.members.contains(where: {
+            $0.report?.standby?.relay?.target?.isLoginUnchecked == true
+        })
+            && poll.pause()
         self.survey = survey
         token = "rollback-\((survey.newest?.clusterID ?? 0).idText)-\(epoch)"
-        targets = try zip(survey.members, try RelayCommands.states(in: survey)).map {
-            (member, state) throws(CommandError) in
-            guard let target = state.target else {
-                throw .refused("\(RowText.line(member.name)) runs an older release: upgrade it")
+        let states = try RelayCommands.states(in: survey, needsSource: etcd == nil)
+        verifiesCertificates = states.contains(where: \.verifiesCertificates)
+        needsSetting = etcd != nil && states.contains { $0.target?.endpoints != etcd }
+        if needsSetting {
+            try ConfigClient.requireSourceSetting(in: survey)
+            // This needs the same permission as the change.
+            _ = try ConfigClient(client.endpoints).read()
+        }
+        targets = try zip(survey.members, states).map { (member, state) throws(CommandError) in
+            let name = RowText.line(member.name)
+            guard var target = state.target else {
+                throw .refused("\(name) runs an older release: upgrade it")
             }
-            return target
+            target.endpoints = etcd ?? target.endpoints
+            guard let problem = Self.loginProblem(of: target) else { return target }
+            throw .refused(
+                "etcd will have this cluster's users, and would refuse \(name): \(problem). Correct the users, "
+                    + "or give the members another login: see \"The login for etcd\" in Rollback.md"
+            )
         }
     }
 
+    private static func loginProblem(of target: RollbackTarget) -> String? {
+        guard !target.isLoginUnchecked else {
+            return "it has not checked its login against the newest users"
+        }
+        guard target.loginProblem.isEmpty else { return RowText.line(target.loginProblem) }
+        let isPlain = target.endpoints.contains { EndpointURL(valid: $0)?.scheme.isSecure == false }
+        return target.loginNeedsTLS && isPlain
+            ? "it has no login, and its certificate needs https" : nil
+    }
+
+    /// The commands for each host of etcd, and the flags that it needs.
+    ///
     /// - Parameter given: the value of `--initial-cluster`.
-    func text(members given: String) throws(CommandError) -> String {
+    func text(snapshot: String, members given: String) throws(CommandError) -> String {
         let members = try given.isEmpty ? derivedMembers() : Self.members(in: given)
         let cluster = members.map { "\($0.name)=\($0.peerURL)" }.joined(separator: ",")
         let commands = members.map { name, url in
-            "  # on \(url.host)\n  etcdutl snapshot restore back.db --data-dir=back.etcd --name=\(name.shellWord) "
-                + "--initial-advertise-peer-urls=\(url.description.shellWord) --initial-cluster-token=\(token) "
-                + "--initial-cluster=\(cluster.shellWord)"
+            "  # on \(url.host)\n  etcdutl snapshot restore \(snapshot) --data-dir=back.etcd "
+                + "--name=\(name.shellWord) --initial-advertise-peer-urls=\(url.description.shellWord) "
+                + "--initial-cluster-token=\(token) --initial-cluster=\(cluster.shellWord)"
         }
         let reports = survey.members.compactMap(\.report)
         // etcd neither compresses values nor fills its pages.
@@ -47,13 +85,37 @@ struct RestorePlan {
             Self.quotaBytesMin, max)
         let bytes = targets.map(\.requestBytesMax).reduce(0, max) + Self.requestMarginBytes
         let operations = targets.map(\.operationsMax).reduce(Self.operationsMin, max)
-        return """
-            etcd gets no API v2 keys and no quota rules.
-            Stop any old etcd, start "martlet rollback", save a snapshot as back.db, and restore it on each host:
-            \(commands.joined(separator: "\n"))
-            Start etcd with at least these limits:
-              --quota-backend-bytes=\(quota) --max-request-bytes=\(bytes) --max-txn-ops=\(operations)
-            """
+        var lines = commands
+        if given.isEmpty {
+            lines.append(
+                "These peer URLs are a guess. If etcd's settings have others, pass its --initial-cluster."
+            )
+        }
+        lines += [
+            "Start etcd with at least these limits\(retention.isEmpty ? "" : ", and this history retention"):",
+            "  --quota-backend-bytes=\(quota) --max-request-bytes=\(bytes) --max-txn-ops=\(operations)\(retention)",
+        ]
+        if targets.contains(where: {
+            !$0.hasTLSFiles && $0.endpoints.contains { $0.hasPrefix("https:") }
+        }) {
+            lines.append(
+                "The members have no CA or certificate for etcd: see \"The login for etcd\" in Rollback.md."
+            )
+        }
+        return lines.joined(separator: "\n")
+    }
+
+    /// The flags with which etcd compacts as this cluster does; empty if it does not.
+    private var retention: String {
+        let text =
+            (survey.leader?.report ?? survey.newest)?.config?[.historyRetention]?.text
+            ?? ClusterSetting.off
+        guard text != ClusterSetting.off else { return "" }
+        let (count, unit) = text.splitOnce(at: " ")
+        // etcd knows no days.
+        let period = text.hasSuffix("d") ? Int(text.dropLast()).map { "\(24 * $0)h" } : nil
+        return " --auto-compaction-mode=\(unit == nil ? "periodic" : "revision") "
+            + "--auto-compaction-retention=\((period ?? count).shellWord)"
     }
 
     /// One member for each client URL, with the next port for its peers; loopback stands for each member's own host.

@@ -8,6 +8,8 @@ internal import Host
 internal import Machine
 internal import Member
 internal import Offline
+internal import Settings
+internal import Storage
 
 /// `martlet rollback`.
 enum RollbackCommand {
@@ -19,20 +21,28 @@ enum RollbackCommand {
         spec: CommandSpec(
             usage: "rollback", purpose: "return to etcd while clients keep working",
             summary: """
-                Makes the cluster at --endpoints forward its writes to a new etcd, at the URLs in its members'
-                --martlet-standby-of. Start this command, save a snapshot, and restore etcd from it as --dry-run
-                prints. The cluster checks that etcd, sends it all later changes, holds writes for a moment, and
-                switches. If the command is interrupted, the cluster keeps etcd current: run it again, or cancel it.
+                Makes the cluster at --endpoints forward its writes to a new etcd, at the URLs in --etcd. The command
+                saves a snapshot, and prints how to restore etcd from it. The cluster checks that etcd, sends it all
+                later changes, holds writes for a moment, and switches. If the command is interrupted, the cluster
+                keeps etcd current: run it again, or cancel it.
                 """,
             fileCount: 0,
             flags: [
+                CommandFlag(
+                    "etcd", default: "",
+                    help:
+                        "Client URLs of the new etcd. Without it, the members' source is used, and you save the "
+                        + "snapshot once the command waits for etcd."),
+                CommandFlag(
+                    "output", default: "back.db", help: "With --etcd, the file for the snapshot."),
                 CommandFlag(
                     "dry-run", default: "false",
                     help: "Only check the members, and print how to restore etcd."),
                 CommandFlag(
                     "initial-cluster", default: "",
                     help:
-                        "With --dry-run, etcd's members as NAME=PEER_URL,... Defaults to the hosts of its client URLs."
+                        "etcd's members as NAME=PEER_URL,..., for the printed commands. Defaults to the hosts of "
+                        + "its client URLs."
                 ),
                 CommandFlag(
                     "wait", default: "1h",
@@ -50,9 +60,14 @@ enum RollbackCommand {
         let cancels = try flags.boolean("cancel")
         let isDryRun = try flags.boolean("dry-run")
         if cancels {
-            try flags.refuse(["dry-run", "wait", "slow-for"], "has no effect with --cancel")
+            try flags.refuse(
+                ["dry-run", "wait", "slow-for", "etcd"], "has no effect with --cancel")
         }
-        if !isDryRun { try flags.refuse(["initial-cluster"], "requires --dry-run") }
+        let etcd = try etcdURLs(flags)
+        if etcd == nil {
+            try flags.refuse(["output"], "requires --etcd")
+            if !isDryRun { try flags.refuse(["initial-cluster"], "requires --dry-run or --etcd") }
+        }
         let wait = try flags.duration("wait").milliseconds
         let slowing = try flags.duration("slow-for").milliseconds
         let client = try StandbyClient(flags)
@@ -64,22 +79,40 @@ enum RollbackCommand {
                 "This cluster already forwards writes to \(RowText.line(record.source)).")
         }
         guard !record.phase.isReadOnly else { throw record.wrongPhase }
-        let survey = try client.survey()
-        let plan = try RestorePlan(survey, epoch: record.epoch)
+        let plan = try RestorePlan(by: client, epoch: record.epoch, etcd: etcd)
+        let path = flags.text("output")
+        let name = String(path.split(separator: "/").last ?? "").shellWord
+        let steps =
+            try etcd != nil || isDryRun
+            ? plan.text(snapshot: name, members: flags.text("initial-cluster")) : ""
         guard !isDryRun else {
-            return Console.printLine(try plan.text(members: flags.text("initial-cluster")))
+            let start =
+                etcd == nil
+                ? "start \"martlet rollback\", save a snapshot as \(name), and restore it"
+                : "run this command without --dry-run, and restore its \(name)"
+            return Console.printLine(
+                "etcd gets no API v2 keys and no quota rules.\nStop any old etcd, \(start) on each host:\n\(steps)"
+            )
         }
         if !record.rollback.isActive {
-            let verifies = try RelayCommands.states(in: survey).contains(
-                where: \.verifiesCertificates)
+            // A snapshot from before the start may lack history that the cluster has not kept.
+            if etcd != nil { _ = try OutputFile(path, disk: PosixDisk()) }
             try client.confirm(
                 "This cluster will become a standby of etcd, without API v2 writes and quota rules. "
-                    + (verifies ? RelayCommands.certificateQuestion : "Roll back?"))
+                    + (plan.verifiesCertificates ? RelayCommands.certificateQuestion : "Roll back?")
+            )
+        }
+        if let etcd, plan.needsSetting {
+            try ConfigClient(client.endpoints).change { change, config in
+                change.source = config.source.naming(etcd.joined(separator: ","))
+            }
+            _ = try RelayCommands.states(in: try client.survey())
         }
         if !record.rollback.isActive || flags.isGiven("wait") {
             record = try client.send(request(.startRollback, milliseconds: wait)).record
             guard record.rollback.isActive else { throw record.wrongPhase }
         }
+        if etcd != nil, try findsNoEtcd(client) { try save(path, from: client, printing: steps) }
         record = try finish(record.rollback.number, client, slowingMilliseconds: slowing)
         Console.printLine(
             "Rolled back at revision \(record.rollback.switchedRevision), after holding writes for "
@@ -88,6 +121,41 @@ enum RollbackCommand {
         Console.printLine(
             "The cluster forwards writes to \(RowText.line(record.source)). Clients can move there one at a time."
         )
+    }
+
+    /// A repeated command keeps its snapshot, from which etcd may have been restored already.
+    private static func save(_ path: String, from client: StandbyClient, printing steps: String)
+        throws(CommandError)
+    {
+        let isSaved = InputFile.isFile(path)
+        if !isSaved { _ = try SnapshotSaveCommand.save(path, from: client.endpoints, as: .etcd) }
+        let start =
+            isSaved
+            ? "\(path) exists already. Unless you have restored etcd from it, stop"
+            : "The snapshot is in \(path). Stop"
+        Console.printLine(
+            "\(start) any old etcd, copy the file to each host, and restore it:\n\(steps)")
+    }
+
+    /// The cluster may switch to an etcd that is left from an earlier attempt, so nobody must be told to replace that.
+    private static func findsNoEtcd(_ client: StandbyClient) throws(CommandError) -> Bool {
+        var poll = Poll(seconds: 2)
+        repeat {
+            guard try client.send().record.rollback.stage == .waiting else { return false }
+        } while poll.pause()
+        return true
+    }
+
+    /// Nil without --etcd.
+    private static func etcdURLs(_ flags: CommandFlags) throws(CommandError) -> [String]? {
+        guard flags.isGiven("etcd") else { return nil }
+        let urls = MemberSeeds.words(of: flags.text("etcd")).map {
+            EndpointURL(valid: $0)?.description
+        }
+        guard !urls.isEmpty, !urls.contains(nil) else {
+            throw .usage("--etcd needs URLs with a scheme and a port, such as http://10.0.0.1:2379")
+        }
+        return urls.compactMap { $0 }
     }
 
     private static func request(_ action: StandbyRequest.Action, milliseconds: Int64)
@@ -147,8 +215,10 @@ enum RollbackCommand {
         case .waiting where rollback.reason.isEmpty: return nil
         case .waiting: return "Waiting for etcd (\(RowText.line(rollback.reason)))."
         case .comparing: return "Comparing etcd's keys and users."
-        case _ where rollback.writesPerSecond > 0 && !state.record.task.isFinished:
-            return "Slowing the writers, so that etcd catches up."
+        case _ where !state.record.task.isFinished:
+            // The switch does not record etcd's revision.
+            return rollback.writesPerSecond > 0
+                ? "Slowing the writers, so that etcd catches up." : nil
         default:
             return "Replaying: etcd has revision \(rollback.keptAfter) of \(state.header.revision)."
         }

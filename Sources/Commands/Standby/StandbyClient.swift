@@ -22,6 +22,8 @@ struct StandbyClient {
         isConfirmed = try flags.boolean("yes")
     }
 
+    var endpoints: EndpointFlags { client.endpoints }
+
     /// Sends a request, which may be repeated after a failure; so check the phase, not `isAccepted`, for success.
     func send(_ request: StandbyRequest = .empty) throws(CommandError) -> StandbyResponse {
         try client.call(

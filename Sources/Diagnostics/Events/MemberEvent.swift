@@ -9,7 +9,7 @@ package struct MemberEvent: FieldMessage, Hashable {
     /// The kinds other than a member's `ServiceState`, whose raw value is a kind too.
     package enum Kind: String {
         case stopped, crashed, paused, unreachable, alarm, backup, snapshot
-        case started, leader, membership, maintenance, settings, clock
+        case started, leader, membership, maintenance, settings, clock, standby
     }
 
     /// In milliseconds since 1970, by the clock of the member that has recorded it.

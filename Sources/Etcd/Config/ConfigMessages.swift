@@ -71,7 +71,7 @@ package struct ConfigResponse: FieldMessage, Hashable {
     }
 }
 
-/// What members need for backups and must not put into the database.
+/// What members need for backups and for a source, and must not put into the database.
 package struct BackupSecrets: FieldMessage, Hashable {
     /// Recovery keys, as in a file of age identities.
     package var keys = ""

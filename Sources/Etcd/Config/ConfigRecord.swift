@@ -13,10 +13,14 @@ package enum ClusterSetting: String, CaseIterable, Sendable {
     case archiveRetention = "backup-retention"
     case interval = "backup-interval"
     case keep = "backup-keep"
+    case source = "standby-of"
 
-    package var isOfBackups: Bool { self != .historyRetention && self != .quota }
+    /// The value that turns a setting off, whatever its flag says.
+    package static let off = "off"
 
-    package var flag: String { isOfBackups ? "martlet-\(rawValue)" : rawValue }
+    package var isOfBackups: Bool { rawValue.hasPrefix("backup-") }
+
+    package var flag: String { isOfBackups || self == .source ? "martlet-\(rawValue)" : rawValue }
 }
 
 package struct SettingValue: FieldMessage, Hashable {
@@ -92,6 +96,47 @@ package struct SettingsCopy: FieldMessage, Hashable {
     }
 }
 
+/// The source that a standby follows, or to which a rollback returns.
+package struct SourceConfig: FieldMessage, Hashable {
+    /// The URLs, or "off"; empty if the flags decide.
+    package var text = ""
+    /// The ID of the source's credentials; empty if each member uses its own.
+    package var credentials = ""
+    /// Whether the cluster was restored or cloned since the setting was made, and so has no source.
+    package var isPaused = false
+
+    package static var empty: Self { Self() }
+
+    /// The setting as it applies; nil if the flags decide.
+    package var value: SettingValue? {
+        guard !text.isEmpty else { return nil }
+        return .with {
+            $0.name = ClusterSetting.source.rawValue
+            $0.text = isPaused ? ClusterSetting.off : text
+        }
+    }
+
+    /// Nil if the flags decide.
+    package var isOn: Bool? { value.map { $0.text != ClusterSetting.off } }
+
+    /// The setting with other URLs and the same credentials; an empty text removes both.
+    package func naming(_ text: String) -> SourceConfig {
+        .with {
+            $0.text = text
+            $0.credentials = text.isEmpty ? "" : credentials
+        }
+    }
+
+    package mutating func pause() { if isOn == true { isPaused = true } }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &text)
+        try fields.field(2, &credentials)
+        try fields.field(3, &isPaused)
+    }
+}
+
 /// A change of the settings; some wait until every member has found that it can follow them.
 package struct ConfigChange: FieldMessage, Hashable {
     package struct Response: FieldMessage, Hashable {
@@ -120,6 +165,8 @@ package struct ConfigChange: FieldMessage, Hashable {
     /// Whether a leader has proposed it to record a key; it then needs no command to commit it.
     package var isAutomatic = false
     package var responses: [Response] = []
+    /// Nil leaves the source as it is.
+    package var source: SourceConfig?
 
     package static var empty: Self { Self() }
 
@@ -132,6 +179,7 @@ package struct ConfigChange: FieldMessage, Hashable {
         try fields.field(5, &resumes)
         try fields.field(6, &isAutomatic)
         try fields.field(7, &responses)
+        try fields.field(8, &source)
     }
 }
 
@@ -154,8 +202,14 @@ package struct ConfigRecord: FieldMessage, Hashable {
     package var lastChange: UInt64 = 0
     /// In a rehearsal, the buckets and directories of the original, which no member's flags may make it write to.
     package var originalPlaces: [String] = []
+    package var source = SourceConfig.empty
 
     package static var empty: Self { Self() }
+
+    /// The settings that are in force.
+    package var allValues: [SettingValue] {
+        values + backup.values + [source.value].compactMap { $0 }
+    }
 
     /// Whether no member may write plain backups.
     package var requiresKey: Bool { backup.hasKey || backup.key.isEmpty && inherited.hasKey }
@@ -184,5 +238,6 @@ package struct ConfigRecord: FieldMessage, Hashable {
         try fields.field(8, &proposal)
         try fields.field(9, &lastChange)
         try fields.field(10, &originalPlaces)
+        try fields.field(11, &source)
     }
 }

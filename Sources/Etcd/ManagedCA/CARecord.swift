@@ -112,6 +112,8 @@ package struct CARecord: FieldMessage, Hashable {
         package var isLockedOut = false
         /// Whether the name of this withdrawn key was issued again.
         package var isSuperseded = false
+        /// The certificate, if this is the key of another CA whose clients are accepted as guests.
+        package var guestCA = ""
 
         package static var empty: Self { Self() }
 
@@ -127,6 +129,7 @@ package struct CARecord: FieldMessage, Hashable {
             try fields.field(7, &passwordDigest)
             try fields.field(8, &isLockedOut)
             try fields.field(9, &isSuperseded)
+            try fields.field(10, &guestCA)
         }
     }
 
@@ -169,6 +172,20 @@ package struct CARecord: FieldMessage, Hashable {
 
     package var clientIssuer: Authority? {
         phase == .trusting ? authorities.first : authorities.last
+    }
+
+    /// The name under which a migrated etcd's CA is listed among the clients.
+    package static let guestName = "etcd-ca"
+
+    package func isGuest(_ name: String) -> Bool {
+        (clients + withdrawn).contains { $0.name == name && !$0.guestCA.isEmpty }
+    }
+
+    /// The PEM of the other CAs that the client ports trust; a rotation ends one that was withdrawn.
+    package var guestCAs: String {
+        (clients + withdrawn).filter { client in
+            !client.isLockedOut && authorities.contains { $0.pin == client.issuer }
+        }.map(\.guestCA).joined()
     }
 
     package func host(withKey pin: String?) -> Host? { hosts.first { $0.has(key: pin) } }

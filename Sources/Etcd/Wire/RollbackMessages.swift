@@ -59,6 +59,14 @@ package struct RollbackTarget: FieldMessage {
     package var endpoints: [String] = []
     package var requestBytesMax: Int64 = 0
     package var operationsMax: Int64 = 0
+    /// Whether users have just changed, so that `loginProblem` may be out of date.
+    package var isLoginUnchecked = false
+    /// Why an etcd with this cluster's users would refuse the member; empty if it would not.
+    package var loginProblem = ""
+    /// Whether only a certificate identifies the member to an etcd with users.
+    package var loginNeedsTLS = false
+    /// Whether the member has a CA or a certificate for etcd.
+    package var hasTLSFiles = false
 
     package static var empty: Self { Self() }
 
@@ -67,5 +75,9 @@ package struct RollbackTarget: FieldMessage {
         try fields.field(1, &endpoints)
         try fields.field(2, &requestBytesMax)
         try fields.field(3, &operationsMax)
+        try fields.field(4, &isLoginUnchecked)
+        try fields.field(5, &loginProblem)
+        try fields.field(6, &loginNeedsTLS)
+        try fields.field(7, &hasTLSFiles)
     }
 }

@@ -39,7 +39,7 @@ package struct StandbyRequest: FieldMessage, Hashable {
         package static let cutOver = Action(rawValue: 14)
         /// Tells the leader what a member has relayed.
         package static let report = Action(rawValue: 15)
-        /// Starts to replay this cluster's revisions to the etcd in `--martlet-standby-of`.
+        /// Starts to replay this cluster's revisions to the etcd that is the members' source.
         package static let startRollback = Action(rawValue: 16)
         package static let cancelRollback = Action(rawValue: 17)
         /// Holds all writes, replays the rest, and makes the cluster a standby that relays to that etcd.
@@ -273,7 +273,7 @@ package struct StandbyResponse: FieldMessage {
 /// One member's view of a standby, for `martlet status` and the metrics.
 package struct StandbyReport: FieldMessage {
     package var record = StandbyRecord.empty
-    /// Whether the member has `--martlet-standby-of`.
+    /// Whether the member has a source.
     package var isConfigured = false
     /// The time since the standby last had all of the source's revisions; only the leader knows this and the rest.
     package var lagMilliseconds: Int64 = 0

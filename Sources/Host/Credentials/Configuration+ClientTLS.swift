@@ -13,7 +13,7 @@ extension Configuration {
     }
 
     package var clientTLS: TLSConfiguration {
-        TLSConfiguration(
+        var tls = TLSConfiguration(
             certificateFile: certFile, keyFile: keyFile,
             trustedCAFile: trustedCAFile.isEmpty ? nil : trustedCAFile,
             revocationFile: clientCRLFile.isEmpty ? nil : clientCRLFile,
@@ -22,5 +22,7 @@ extension Configuration {
             minimumVersion: tlsMinVersion?.transportVersion ?? .tls12,
             maximumVersion: tlsMaxVersion?.transportVersion,
             cipherSuites: cipherSuites.map(\.openSSLName))
+        tls.guestCAFile = CAFolder(of: self)?.guestCAFile
+        return tls
     }
 }

@@ -5,6 +5,7 @@
 //   ca.key      the keys of the cluster's CAs           admin.pem   admin.key    for commands on this host
 //   ca.record   the last `CARecord`, without tokens     members     the last members' peer and client URLs
 //   next.key    the key that is about to replace member.key, after a line with its round
+//   guests.pem  other CAs, whose certificates only the client ports accept
 //
 // Invariant: ca.key is the only file that has a CA's key. Each file is replaced atomically, and the record last.
 
@@ -35,6 +36,8 @@ package struct CAFolder: Sendable {
 
     package var caFile: String { "\(path)/ca.pem" }
 
+    var guestCAFile: String { "\(path)/guests.pem" }
+
     package func certificateFile(of holder: Holder) -> String { "\(path)/\(holder.rawValue).pem" }
 
     package func keyFile(of holder: Holder) -> String { "\(path)/\(holder.rawValue).key" }
@@ -54,6 +57,7 @@ package struct CAFolder: Sendable {
         let retired = try record().authorities.map(\.pin).filter { !pins.contains($0) }
         let others = readableCertificates(in: caFile).filter { !(pins + retired).contains($0.pin) }
         try write("ca.pem", (new.authorities.map(\.pem) + others.map(\.pem)).joined())
+        try write("guests.pem", new.guestCAs)
         if !retired.isEmpty { try store(try caKeys().filter { pins.contains($0.publicKey.pin) }) }
         try write("ca.record", new.withoutTokens.encoded())
     }
@@ -169,6 +173,12 @@ package struct CAFolder: Sendable {
 
     package func write(_ name: String, _ text: String) throws(CommandError) {
         try write(name, Array(text.utf8))
+    }
+
+    func remove(_ name: String) throws(CommandError) {
+        try refusingOnError {
+            if try disk.exists("\(path)/\(name)") { try disk.remove("\(path)/\(name)") }
+        }
     }
 
     /// Leaves a file alone that has this content already.

@@ -81,7 +81,7 @@ package final class AuthState {
     }
 
     /// Identifies this state, so that a change can be detected without reading the tables.
-    var mark: AuthMark { AuthMark(revision: revision, isEnabled: isEnabled) }
+    package var mark: AuthMark { AuthMark(revision: revision, isEnabled: isEnabled) }
 
     package func user(_ name: [UInt8]) -> AuthUserRow? { userIndexes[name].map { users[$0] } }
 

@@ -8,10 +8,16 @@ package struct Credentials: Equatable, Sendable {
     package var token: String?
     /// The common name of the client's verified certificate, if certificate authentication is enabled.
     package var commonName: String?
+    /// Whether that certificate is from another CA than the managed one, and so names only a user.
+    package var isGuest = false
     /// A user that this member acts as, without a token, to clean up after that user's call; clients cannot set it.
     package var formerUser: String?
 
-    package init(token: String? = nil, commonName: String? = nil, formerUser: String? = nil) {
+    package init(
+        token: String? = nil, commonName: String? = nil, isGuest: Bool = false,
+        formerUser: String? = nil
+    ) {
+        self.isGuest = isGuest
         self.token = token
         self.commonName = commonName
         self.formerUser = formerUser

@@ -72,6 +72,7 @@ extension ConfigRecord {
         let isNewPlace =
             new.values[.bucket] != old.values[.bucket] || new.credentials != old.credentials
         return new.key != old.key || change.resumes || isNewPlace && new.values[.bucket] != nil
+            || change.source?.isOn == true
             || new.values[.continuous]?.number == 1 && old.values[.continuous]?.number != 1
     }
 
@@ -80,6 +81,7 @@ extension ConfigRecord {
         if change.resumes || change.backup.values != backup.values { dropInherited() }
         values = change.values
         backup = change.backup
+        source = change.source ?? source
         lastChange = change.id
         proposal = .empty
         generation += 1
@@ -127,11 +129,12 @@ extension ConfigRecord {
         return record
     }
 
-    /// The record as a cluster with another history must see it: its backups would go to the original's place.
+    /// The record as a cluster with another history must see it: it must not write to the original's places.
     package func inheritedBy(_ successor: UInt64) -> ConfigRecord {
         var record = successor == timeline || timeline == 0 ? self : continued(by: successor)
         record.timeline = successor
         record.proposal = .empty
+        record.source.pause()
         #if SIMULATION
             if ConfigBug.copyKeepsBackups.isPlanted { return record }
         #endif

@@ -36,6 +36,7 @@ extension ExecutorSettings {
         }
         settings.autoCompaction = record.autoCompaction
         if settings.autoCompaction != nil { settings.compactsOnlyAsStandby = false }
+        settings.hasSource = record.source.isOn ?? hasSource
         return settings
     }
 }
@@ -76,8 +77,11 @@ extension Executor {
     }
 
     /// Called when the sole member has started at another address, as a clone of it would.
-    func suspendBackupSettings() throws(RequestFailure) {
-        try changeConfig { if !$0.backup.values.isEmpty { $0 = $0.inheritedBy($0.timeline) } }
+    func pauseSettings() throws(RequestFailure) {
+        try changeConfig {
+            $0.source.pause()
+            if !$0.backup.values.isEmpty { $0 = $0.inheritedBy($0.timeline) }
+        }
     }
 
     /// Stores what `change` makes of the record, and returns it.
@@ -93,6 +97,7 @@ extension Executor {
         try refuseIfCorrupt()
         try storing { () throws(StorageError) in try record.write(on: connection) }
         settings = flagSettings.following(record)
+        try endOrphanedRollback()
         return record
     }
 }

@@ -52,7 +52,7 @@ extension Replica {
             resources.diskSpace.isAnyNearlyFull(of: $0)
         }
         executor.leases.use(status.sharedLeases)
-        executor.relay = settings.standbySource.isEmpty ? nil : status.relay
+        executor.relay = status.relay
         leadership?.tip = Tip(connection: connection, executor: executor, stamps: stamps)
         status.published.alarmKinds = executor.alarmRegistry.kinds
         // A full disk raised the alarm earlier; check again, because there may be space now.

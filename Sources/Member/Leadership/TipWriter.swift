@@ -109,7 +109,8 @@ final class TipWriter: ReplicaPart {
     func createOrUpgradeSchema(_ connection: Connection) throws(StorageError) -> StateHeader {
         var header = StateHeader(revision: 1, compactedRevision: -1)
         try connection.execute("BEGIN IMMEDIATE")
-        if try Schema.exists(on: connection) {
+        let isNew = try !Schema.exists(on: connection)
+        if !isNew {
             header = pages.tipState.header
         } else {
             try Schema.createOriginalTables(on: connection)
@@ -122,10 +123,11 @@ final class TipWriter: ReplicaPart {
             if settings.executor.acceptedFormat > .plain {
                 try FormatTable(connection: connection).beginCluster()
             }
-            if !settings.standbySource.isEmpty {
+            let source = settings.initialSource?.text ?? settings.standbySource
+            if !source.isEmpty {
                 let record = StandbyRecord.with {
                     $0.phase = .copying
-                    $0.source = settings.standbySource
+                    $0.source = source
                 }
                 try MetaTable(connection: connection).set(.standby, to: record.encoded())
                 header.spare = record.access.headerBits
@@ -142,6 +144,12 @@ final class TipWriter: ReplicaPart {
                 try RevisionTimeWriter(connection: connection).recordStart(
                     at: header.revision, read(), by: &revisionClock)
             }
+        }
+        if isNew, let source = settings.initialSource {
+            var config = try ConfigRecord(storedOn: connection)
+            config.generation = 1
+            config.source = source
+            try config.write(on: connection)
         }
         try connection.execute("COMMIT")
         return header

@@ -111,9 +111,10 @@ extension CARecord {
     /// Adds what another copy still has after a restore, or a leader of an older release, has dropped it.
     package mutating func keep(from copy: CARecord, now: Int64) {
         if sharedHosts.isEmpty { sharedHosts = copy.sharedHosts }
-        for client in copy.clients where !client.passwordDigest.isEmpty {
+        for client in copy.clients where !client.passwordDigest.isEmpty || !client.guestCA.isEmpty {
             guard let index = clients.firstIndex(where: { $0.pin == client.pin }) else { continue }
             clients[index].passwordDigest = client.passwordDigest
+            clients[index].guestCA = client.guestCA
         }
         let others = copy.withdrawn
         #if SIMULATION

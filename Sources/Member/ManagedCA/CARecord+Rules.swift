@@ -231,6 +231,11 @@ extension CARecord {
         clients.filter { $0.stored != authorities.last?.pin && $0.expires > now }.map(\.name)
     }
 
+    /// What the clients of a migrated etcd need before a rotation ends.
+    package static let guestAdvice =
+        "Clients with a certificate from etcd's CA need one from \"martlet ca issue\"; then run "
+        + "\"martlet ca withdraw \(guestName) --now\""
+
     private mutating func confirmClients(now: Int64) throws(CARefusal) {
         guard phase != .trusting else {
             throw CARefusal("not all members trust the new CA yet: run \"martlet ca rotate\"")
@@ -241,6 +246,8 @@ extension CARecord {
             if CABug.clientsNotAwaited.isPlanted { late = [] }
         #endif
         guard late.isEmpty else {
+            late.removeAll(where: isGuest)
+            guard !late.isEmpty else { throw CARefusal(Self.guestAdvice) }
             throw CARefusal(
                 "these clients would be locked out: \(late.joined(separator: ", ")). Run \"martlet ca renew\" "
                     + "with the folder of each, or withdraw it")

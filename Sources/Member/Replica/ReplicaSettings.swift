@@ -1,6 +1,7 @@
 // ReplicaSettings.swift: the configuration of a replica.
 // Belongs here: settings and their defaults. Never here: flags (Settings), bounds (ReplicaLimits.swift).
 
+package import Etcd
 internal import Raft
 package import Storage
 
@@ -79,8 +80,12 @@ package struct ReplicaSettings: Sendable {
     package var closesWhenSick = true
     /// The members of a new cluster; the first leader persists them.
     package var initialMembers: [MemberRow]
-    /// The source of which a new cluster becomes a standby; empty for an ordinary cluster.
-    package var standbySource = ""
+    /// The source in the member's flags, of which a new cluster becomes a standby; empty for none.
+    package var standbySource = "" {
+        didSet { executor.hasSource = !standbySource.isEmpty }
+    }
+    /// The cluster setting with which a new cluster becomes a standby instead.
+    package var initialSource: SourceConfig?
 
     package init(
         identity: Identity, executor: ExecutorSettings = ExecutorSettings(),

@@ -44,7 +44,7 @@ extension Executor {
     }
 
     func startRollback(_ request: StandbyRequest) -> Bool {
-        guard relay != nil else { return false }
+        guard settings.hasSource else { return false }
         standby.rollback.limitMilliseconds = request.limitMilliseconds
         guard !standby.rollback.isActive else { return true }
         let former = standby.rollback
@@ -81,9 +81,9 @@ extension Executor {
 
     /// Ends a rollback that this leader cannot continue, which would keep the history forever.
     func endOrphanedRollback() throws(RequestFailure) {
-        guard standby.rollback.isActive, relay == nil else { return }
+        guard standby.rollback.isActive, !settings.hasSource else { return }
         try changingStandby { () throws(StorageError) in
-            endRollback("the leader lacks --martlet-standby-of")
+            endRollback("the leader has no source")
         }
     }
 

@@ -46,9 +46,16 @@ package final class RelayStatus: Sendable {
     /// The reader notices a dropped report as a gap.
     private static let reportsMax = 256
 
+    private let atomicHasSource = Atomic<Bool>(false)
     private let lockedCondition = Mutex(RelayCondition())
     private let reports = Mutex<[RelayReport]>([])
     private let lockedVolunteer = Mutex<(member: MemberID, reported: Tick)?>(nil)
+
+    /// Whether the member has a source.
+    package var hasSource: Bool {
+        get { atomicHasSource.load(ordering: .acquiring) }
+        set { atomicHasSource.store(newValue, ordering: .releasing) }
+    }
 
     package var condition: RelayCondition {
         get { lockedCondition.withLock { $0 } }

@@ -87,7 +87,7 @@ extension Executor {
         // With other members, an unlisted URL may be that of a clone, so only an operator can change it.
         if members.count == 1, !request.peerURLs.isEmpty { row.peerURLs = request.peerURLs }
         guard row != known else { return [] }
-        if row.peerURLs != known.peerURLs { try suspendBackupSettings() }
+        if row.peerURLs != known.peerURLs { try pauseSettings() }
         try write(row)
         return []
     }

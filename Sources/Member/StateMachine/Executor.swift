@@ -39,6 +39,8 @@ package struct ExecutorSettings: Equatable, Sendable {
     package var enforcesQuotaRules = true
     /// Whether auto-compaction is only a standby's default, which ends with its promotion.
     package var compactsOnlyAsStandby = false
+    /// Whether a flag or the cluster setting names a source.
+    var hasSource = false
     /// The history retention of the cluster settings; nil if the member's flags decide.
     var autoCompaction: AutoCompaction?
     /// Whether only hosts that a token has admitted may join.
@@ -109,7 +111,6 @@ package final class Executor {
     var neverVotes: (MemberID) -> Bool = { _ in false }
     var compaction: CompactionMark
     var standby: StandbyRecord
-    /// Nil unless this member has `--martlet-standby-of`.
     var relay: RelayStatus?
     /// Returns whether any of these members is low on disk space, which pauses a format downgrade.
     var isAnyDiskNearlyFull: ([MemberRow]) -> Bool = { _ in false }

@@ -205,7 +205,8 @@ extension DataLayout {
         }
         // A failed start leaves these names. Once the layout marker exists, other files are tolerated too.
         let harmless = [
-            "member", FileName.lock, "fixtures", "identity.new", DataDirectory.lostAndFound,
+            "member", FileName.lock, "fixtures", ".secrets", "identity.new",
+            DataDirectory.lostAndFound,
         ]
         for name in try Paths.names(in: root) where !marker.isCurrent && !harmless.contains(name) {
             guard name == "log", try PathKind("\(root)/log") == .directory,

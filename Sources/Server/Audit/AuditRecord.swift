@@ -19,6 +19,8 @@ struct AuditRecord {
     var user: String?
     /// The common name of the client's verified certificate.
     var certificate: String?
+    /// Whether the certificate that identifies the client is from the CA of a migrated etcd.
+    var isGuest = false
     /// The request's fields from `AuditSubject`, encoded as JSON.
     var subject: [UInt8] = []
     var requestBytes = 0
@@ -39,6 +41,7 @@ struct AuditRecord {
         json.text("remote", remote)
         if let user { json.text("user", user) }
         if let certificate { json.text("certificate", certificate) }
+        if isGuest { json.flag("guest", true) }
         json.splice(subject)
         json.number("request_bytes", Int64(requestBytes))
         if let microseconds {

@@ -106,6 +106,10 @@ enum AuditSubject {
         json.text(
             "recovery_key", backup.key.hasPrefix("age1") ? backup.key : String(backup.key.prefix(3))
         )
+        if let source = change.source {
+            json.text("source", source.text)
+            json.text("source_credentials", String(source.credentials.prefix(32)))
+        }
         if change.resumes { json.flag("resumes", true) }
     }
 

@@ -139,7 +139,7 @@ final class CallObserver {
     private func record(of call: any ClientCall, _ method: Method) -> AuditRecord {
         AuditRecord(
             rpc: method.path, remote: call.remoteAddress, user: call.user ?? userName(call),
-            certificate: call.certificateCommonName)
+            certificate: call.certificateCommonName, isGuest: call.credentials.isGuest)
     }
 
     private func reportSlow(

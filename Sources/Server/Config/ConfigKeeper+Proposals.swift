@@ -26,6 +26,7 @@ extension ConfigKeeper: ConfigPreparer {
     private static let proposalMillisecondsMax: UInt64 = 600_000
 
     var verifiesCertificates: Bool { flags.requiresClientCertificate }
+    var administrators: [String] { flags.administrators }
 
     /// The request for the leader is built from nothing, so a client can set no field that the leader trusts.
     func prepare(_ given: ConfigRequest, isVerified: Bool) -> ConfigRequest {
@@ -48,6 +49,9 @@ extension ConfigKeeper: ConfigPreparer {
             request.change.backup.values = try validated(backup.values, areOfBackups: true)
             request.change.backup.credentials = String(backup.credentials.prefix(32))
             request.change.backup.key = String(backup.key.prefix(62))
+            request.change.source = try change.source.map { (source) throws(CommandError) in
+                try validated(source, isVerified: isVerified)
+            }
             try store(given.secrets)
         } catch {
             request.refusal = "\(error)"
@@ -61,30 +65,49 @@ extension ConfigKeeper: ConfigPreparer {
         var valid: [SettingValue] = []
         for value in values {
             guard let setting = ClusterSetting(rawValue: value.name),
-                setting.isOfBackups == areOfBackups
+                setting.isOfBackups == areOfBackups, setting != .source
             else { throw .refused("this member's release lacks one of the settings: upgrade it") }
-            do throws(ValueError) {
-                valid[setting] = try setting.parse(value.text)
-            } catch {
-                throw .refused("\(setting.rawValue): expected \(error.expected)")
-            }
+            valid[setting] = try parse(value.text, as: setting)
         }
         return valid
     }
 
-    private func store(_ secrets: BackupSecrets) throws(CommandError) {
-        guard secrets != .empty else { return }
-        guard let ca else {
+    private func parse(_ text: String, as setting: ClusterSetting) throws(CommandError)
+        -> SettingValue
+    {
+        do throws(ValueError) {
+            return try setting.parse(text)
+        } catch {
+            throw .refused("\(setting.rawValue): expected \(error.expected)")
+        }
+    }
+
+    private func validated(_ source: SourceConfig, isVerified: Bool) throws(CommandError)
+        -> SourceConfig
+    {
+        var valid = SourceConfig.empty
+        guard !source.text.isEmpty else { return valid }
+        valid.text = try parse(source.text, as: .source).text
+        valid.credentials = String(source.credentials.prefix(32))
+        guard isVerified || valid.isOn == false || !flags.standby.hasCredentials else {
             throw .refused(
-                "only a cluster with a managed CA stores keys and credentials. Give each member "
-                    + (secrets.keys.isEmpty
-                        ? "its own AWS settings: see S3.md"
+                "without certificates or users, anybody could redirect the members' login for their source, so "
+                    + "that comes only from flags: see Settings.md")
+        }
+        return valid
+    }
+
+    private func store(_ given: BackupSecrets) throws(CommandError) {
+        guard given != .empty else { return }
+        guard let secrets else {
+            throw .refused(
+                "only a cluster with a managed CA, or with --martlet-administrator and a peer certificate for each "
+                    + "host, stores keys and credentials. Give each member "
+                    + (given.keys.isEmpty
+                        ? "its own: see S3.md or Standby.md"
                         : "--martlet-backup-key-file: see Encryption.md"))
         }
-        try ca.withFolder { () throws(CommandError) in
-            try ca.folder.add(secrets)
-            try shareSecrets(in: ca.folder)
-        }
+        try secrets.add(given)
     }
 
     // MARK: on the keeper's thread
@@ -156,6 +179,13 @@ extension ConfigKeeper: ConfigPreparer {
     private func check(_ change: ConfigChange, against record: ConfigRecord) throws(CommandError) {
         let old = record.backup
         let new = change.backup
+        if let id = change.source?.credentials, !id.isEmpty,
+            try secrets?.folder.sourceCredentials(id) == nil
+        {
+            throw .refused(
+                "\(Self.missingSourceCredentials): run \"martlet config set standby-of=URL --send-credentials\""
+            )
+        }
         if new.key != old.key { try check(key: new) }
         let isNewKey = new.key != old.key && new.hasKey && !change.isAutomatic
         guard new.values != old.values || new.credentials != old.credentials || isNewKey else {
@@ -196,7 +226,9 @@ extension ConfigKeeper: ConfigPreparer {
         }
         guard !config.hasKey || held.contains(config.key) else {
             throw .refused(
-                ca == nil ? "it lacks --martlet-backup-key-file" : "no member has sent it the key")
+                secrets == nil
+                    ? "it lacks --martlet-backup-key-file or --martlet-administrator"
+                    : "no member has sent it the key")
         }
     }
 }

@@ -1,5 +1,5 @@
 // ConfigKeeper.swift: makes a member follow the cluster settings, without a restart.
-// Belongs here: the thread, choosing the key, fetching secrets, reporting. Never here: requests and proposals
+// Belongs here: the thread, choosing the key, reporting. Never here: secrets (SecretStore.swift), proposals
 // (ConfigKeeper+Proposals.swift), running backups (Backups.swift), the record's rules (ConfigRecord+Rules.swift).
 // Invariant: a member that should encrypt and cannot writes no backup at all.
 
@@ -14,7 +14,6 @@ internal import Offline
 internal import Raft
 internal import Settings
 internal import Storage
-internal import Synchronization
 
 final class ConfigKeeper: @unchecked Sendable {
     // @unchecked Sendable: the variables belong to the thread once it runs.
@@ -22,15 +21,18 @@ final class ConfigKeeper: @unchecked Sendable {
     let flags: Configuration
     /// Nil unless the member manages a CA.
     let ca: CAKeeper?
+    /// Nil unless the member stores secrets.
+    let secrets: SecretStore?
     let backups: Backups
+    let standby: StandbyThread
     let inbox: ReplicaInbox
     let member: MemberID
     let logger: Logger
     let worker = Worker("settings")
     var proposals = ProposalProgress()
+    var source: FollowedSource
+    var login: LoginCheck
 
-    /// What admitted hosts may fetch; the credentials are by ID.
-    private let shared = Mutex<(keys: String, credentials: [String: String])>(("", [:]))
     private let directory: DataDirectory
     private let observer: MemberObserver
     private var client: BootstrapClient
@@ -39,26 +41,26 @@ final class ConfigKeeper: @unchecked Sendable {
     private var loggedFailure = ""
     private var recovery = RecoveryThread.State()
     private var nextCheck = Tick(milliseconds: 0)
-    /// The stored credentials that the record did not name at the last sweep.
-    private var unused: (ids: [String], since: Tick) = ([], Tick(milliseconds: 0))
 
     /// The first check waits for the replica to start.
     private static let startMilliseconds: UInt64 = 500
     /// How often a key file is read again, and a failure retried.
     private static let checkMilliseconds: UInt64 = 5000
     private static let idleCheckMilliseconds: UInt64 = 60_000
-    /// Longer than a request takes from storing its credentials to naming them in the record.
-    private static let sweepMilliseconds: UInt64 = 60_000
 
     /// Applies the settings in the database, as far as that needs no other member.
     init(
         flags: Configuration, directory: DataDirectory, backups: Backups, ca: CAKeeper?,
-        client: BootstrapClient, observer: MemberObserver
+        standby: StandbyThread, client: BootstrapClient, observer: MemberObserver
     ) {
         self.flags = flags
         self.directory = directory
         self.backups = backups
         self.ca = ca
+        self.standby = standby
+        secrets = SecretStore(flags, ca: ca)
+        source = FollowedSource(settings: StandbySettings(), misconfiguration: nil)
+        login = LoginCheck(backups.store.pages)
         inbox = backups.inbox
         member = backups.identity.member
         logger = backups.logger
@@ -102,7 +104,7 @@ final class ConfigKeeper: @unchecked Sendable {
     private func pause(after record: ConfigRecord) -> UInt64 {
         guard record.proposal.id == 0, record.timeline != 0, inbox.status.replica.incarnation != 0
         else { return 1000 }
-        let readsFiles = ca != nil || !flags.backup.keyFile.isEmpty
+        let readsFiles = secrets != nil || !flags.backup.keyFile.isEmpty
         return readsFiles || !failure.isEmpty ? Self.checkMilliseconds : Self.idleCheckMilliseconds
     }
 
@@ -110,7 +112,8 @@ final class ConfigKeeper: @unchecked Sendable {
 
     private func follow(_ state: ClusterRecords.State?) {
         let record = state?.config ?? .empty
-        var effective = permittedFlags(record).overridden(by: record.values + record.backup.values)
+        var effective = permittedFlags(record).overridden(by: record.allValues)
+        followSource(of: state, in: &effective)
         var plan = Backups.Plan(record, settings: effective.backup)
         var failure = ""
         do throws(CommandError) {
@@ -118,9 +121,9 @@ final class ConfigKeeper: @unchecked Sendable {
             try storeCopy(of: record)
             plan.keys = try keys(for: record)
             // The mark precedes this member's acceptance of a key, and so the commit.
-            let isProposed = ca != nil && record.proposal.backup.hasKey
+            let isProposed = secrets != nil && record.proposal.backup.hasKey
             try mark(isEncrypted: !plan.keys.isEmpty || record.requiresKey || isProposed)
-            try checkIsNoClone(state)
+            if !record.backup.values.isEmpty { try checkIsNoClone(state) }
             plan.settings = try completing(effective.backup, with: record.backup)
             effective.backup = plan.settings
             try refusingOnError { try backups.follow(plan) }
@@ -137,7 +140,8 @@ final class ConfigKeeper: @unchecked Sendable {
         recovery = backups.recoveryState
         inbox.status.settings.follow(record, archiveLocation: effective.backup.archiveLocation)
         observer.follow(
-            effective, report(state ?? ClusterRecords.State(), effective, key: plan.keys.first))
+            effective, report(state ?? ClusterRecords.State(), effective, key: plan.keys.first),
+            source: source, login: login.verdict)
     }
 
     /// The flags, without a bucket or a directory that has the backups which a rehearsal was restored from.
@@ -163,9 +167,9 @@ final class ConfigKeeper: @unchecked Sendable {
     }
 
     /// A sole member at an address that its cluster does not list may be a copy of the real one.
-    private func checkIsNoClone(_ state: ClusterRecords.State) throws(CommandError) {
+    func checkIsNoClone(_ state: ClusterRecords.State) throws(CommandError) {
         let own = flags.initialAdvertisePeerURLs.map(\.description)
-        guard !state.config.backup.values.isEmpty, state.members.count == 1,
+        guard state.members.map(\.id) == [member.rawValue],
             !state.members[0].peerURLs.contains(where: own.contains)
         else { return }
         throw .refused(
@@ -179,7 +183,7 @@ final class ConfigKeeper: @unchecked Sendable {
         var settings = settings
         if settings.bucket == nil, settings.directory.isEmpty { settings.isContinuous = false }
         guard !config.credentials.isEmpty else { return settings }
-        guard let credentials = try ca?.folder.credentials(config.credentials) else {
+        guard let credentials = try secrets?.folder.credentials(config.credentials) else {
             throw .refused("it lacks the bucket's stored credentials")
         }
         settings.bucketEnvironment = credentials.environment
@@ -193,13 +197,13 @@ final class ConfigKeeper: @unchecked Sendable {
         guard flags.backup.keyFile.isEmpty else {
             return try RecoveryKey.all(inFile: flags.backup.keyFile)
         }
-        return try ca?.folder.recoveryKeys() ?? []
+        return try secrets?.folder.recoveryKeys() ?? []
     }
 
     /// The key that the record should have; this host's copy knows of changes since a restored backup was made.
     func wantedKey(for record: ConfigRecord) throws(CommandError) -> String {
         guard flags.backup.keyFile.isEmpty else { return try heldKeys()[0].recipient }
-        let copy = try ca?.folder.backupConfig().key ?? ""
+        let copy = try secrets?.folder.backupConfig().key ?? ""
         return [record.backup.key, copy, record.inherited.key].first { !$0.isEmpty } ?? ""
     }
 
@@ -216,8 +220,8 @@ final class ConfigKeeper: @unchecked Sendable {
 
     /// Updates this host's copy of the backup settings, once a restored cluster has taken what is newer in it.
     private func storeCopy(of record: ConfigRecord) throws(CommandError) {
-        guard let ca, record.timeline != 0 else { return }
-        let stored = try ca.folder.backupConfig()
+        guard let secrets, record.timeline != 0 else { return }
+        let stored = try secrets.folder.backupConfig()
         let leader = inbox.status.raft.leader
         // Only the leader's copy counts, because a host that returns later must not undo the operator's decision.
         guard record.inheriting(stored) == record || leader != nil && leader != member else {
@@ -230,73 +234,33 @@ final class ConfigKeeper: @unchecked Sendable {
         }
         var copy = record.copy
         if copy.key.isEmpty { copy.key = stored.key }
-        try ca.withFolder { [copy] () throws(CommandError) in try ca.folder.store(copy) }
+        try secrets.withFolder { [copy] (folder) throws(CommandError) in try folder.store(copy) }
     }
 
-    /// The caller holds the folder's lock.
-    func shareSecrets(in folder: CAFolder) throws(CommandError) {
-        var credentials: [String: String] = [:]
-        for id in try folder.storedCredentials() {
-            credentials[id] = try folder.credentials(id)?.text
-        }
-        let keys = try folder.recoveryKeys().text
-        shared.withLock { [credentials] in $0 = (keys, credentials) }
-    }
-
-    /// The response to a peer's request, which has the IDs of the credentials that it wants.
-    func secrets(for request: BackupSecrets) -> BackupSecrets {
-        let (keys, stored) = shared.withLock { $0 }
-        return .with {
-            $0.keys = keys
-            $0.credentials = request.credentials.prefix(3).compactMap { stored[$0] }
-        }
-    }
-
-    /// Asks the other members for what the record names and this one lacks; `follow` reports what stays missing.
+    /// `follow` reports what stays missing.
     private func fetchSecrets(for state: ClusterRecords.State) {
-        guard let ca else { return }
-        let configs = [state.config.backup, state.config.inherited, state.config.proposal.backup]
-        let ids = configs.map(\.credentials).filter { !$0.isEmpty }
-        func isComplete() throws(CommandError) -> Bool {
-            let keys = try heldKeys()
-            let stored = try ca.folder.storedCredentials()
-            try ca.withFolder { () throws(CommandError) in try shareSecrets(in: ca.folder) }
-            if MonotonicClock.now.since(unused.since) >= Self.sweepMilliseconds {
-                let surplus = stored.filter { !ids.contains($0) }
-                for id in surplus where unused.ids.contains(id) {
-                    try ca.folder.removeCredentials(id)
-                }
-                unused = (surplus, MonotonicClock.now)
-            }
-            return ids.allSatisfy(stored.contains)
-                && configs.filter(\.hasKey).map(\.key).allSatisfy(keys.map(\.recipient).contains)
-        }
-        let request = BackupSecrets.with { $0.credentials = ids }.encoded()
         do throws(CommandError) {
-            try client.askOthers(
-                among: state.members.filter { $0.id != member.rawValue }, .backupSecretsRequest,
-                request, until: isComplete
-            ) { (response) throws(CommandError) in
-                guard var secrets = BackupSecrets(valid: response) else { return }
-                secrets.credentials.removeAll { !ids.contains(BucketCredentials.id(of: $0)) }
-                try ca.withFolder { [secrets] () throws(CommandError) in try ca.folder.add(secrets)
-                }
-            }
+            try secrets?.fetch(
+                for: state, keyFileKeys: flags.backup.keyFile.isEmpty ? nil : try heldKeys(),
+                as: member, by: client)
         } catch {
-            logger.debug("cannot store the secrets of the backups", metadata: ["error": "\(error)"])
+            logger.debug("cannot store the cluster's secrets", metadata: ["error": "\(error)"])
         }
     }
 
     // MARK: reporting
 
     private func logChange(from before: ConfigRecord, to record: ConfigRecord) {
-        let old = before.values + before.backup.values
-        let new = record.values + record.backup.values
+        let old = before.allValues
+        let new = record.allValues
         var changes = ClusterSetting.allCases.filter { old[$0] != new[$0] }.map { setting in
             new[setting].map { setting == .bucket ? "\($0.name) set" : "\($0.name)=\($0.text)" }
                 ?? "\(setting.rawValue) unset"
         }
         if before.backup.credentials != record.backup.credentials { changes.append("credentials") }
+        if before.source.credentials != record.source.credentials {
+            changes.append("the source's credentials")
+        }
         if before.backup.key != record.backup.key, before.inherited.key != record.backup.key {
             changes.append("recovery key \(record.backup.key.prefix(12))")
         }
@@ -333,7 +297,7 @@ final class ConfigKeeper: @unchecked Sendable {
                 $0.isShared =
                     switch setting {
                     // These have findings of their own, which include older releases.
-                    case .quota, .continuous: false
+                    case .quota, .continuous, .source: false
                     case .historyRetention: effective.autoCompaction != .off
                     case .bucket: isOfLeader && (isScheduled || backup.isContinuous)
                     case .rpo, .archiveRetention: isOfLeader && backup.isContinuous
@@ -353,7 +317,7 @@ final class ConfigKeeper: @unchecked Sendable {
             $0.generation = record.generation
             $0.settings = settings
             $0.key = key?.recipient ?? ""
-            $0.hasClusterSettings = !record.values.isEmpty || !record.backup.values.isEmpty
+            $0.hasClusterSettings = !record.allValues.isEmpty
             $0.failure = failure.isEmpty ? recovery.failure : failure
             $0.successor = recovery.successor
             $0.isRecordPending = recovery.isPending

@@ -23,6 +23,16 @@ extension EventJournal {
         }
     }
 
+    /// Records how a standby has changed; only the leader does, because others may apply that much later.
+    ///
+    /// - Parameter former: nil at the member's start, when only a copy is news.
+    func note(_ stage: StandbyStage, after former: StandbyStage?) {
+        guard former != nil || stage.phase == .copying else { return }
+        for text in stage.events(since: former ?? StandbyStage(.empty)) {
+            add(.standby, of: "", text)
+        }
+    }
+
     /// Records a leader change; only the new leader does, because it knows the outage best.
     func note(_ change: LeaderChange) {
         let outage = Units.duration(seconds: Double(change.outageMilliseconds) / 1000)

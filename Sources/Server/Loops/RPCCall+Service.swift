@@ -22,7 +22,7 @@ extension RPCCall: ServiceCall {
     var credentials: Credentials {
         Credentials(
             token: metadata.token ?? metadata.authorization,
-            commonName: peer.certificateCommonName)
+            commonName: peer.certificateCommonName, isGuest: peer.isGuest)
     }
 
     var work: CallWork {

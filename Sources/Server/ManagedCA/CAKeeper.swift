@@ -261,7 +261,8 @@ final class CAKeeper: Sendable {
     /// Refuses the keys that are locked out, and ends the connections that a rotation has made void.
     private func enforce(_ record: CARecord, hasUsers: Bool) {
         var policy = KeyPolicy(
-            authorities: record.authorities.flatMap { Certificate.all(pem: $0.pem) },
+            authorities: Certificate.all(
+                pem: record.authorities.map(\.pem).joined() + record.guestCAs),
             refused: record.refusedKeys(hasUsers: hasUsers))
         client.tls?.dialers?.enforce(policy)
         for client in record.clients { policy.applications[client.name] = client.pin }

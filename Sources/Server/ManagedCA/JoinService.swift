@@ -16,7 +16,6 @@ internal import Transport
 
 final class JoinService: Sendable {
     private let keeper: CAKeeper
-    private weak let config: ConfigKeeper?
     private let settings: [String]
     private let logger: Logger
     private let refusals: RateLimitedWarning
@@ -30,8 +29,7 @@ final class JoinService: Sendable {
     /// Longer than the connection may last.
     private static let waitMilliseconds: UInt64 = 10_000
 
-    init(keeper: CAKeeper, config: ConfigKeeper?, settings: [String], logger: Logger) {
-        self.config = config
+    init(keeper: CAKeeper, settings: [String], logger: Logger) {
         self.keeper = keeper
         self.settings = settings
         self.logger = logger
@@ -48,11 +46,6 @@ final class JoinService: Sendable {
     func keys(for certificate: PeerCertificate?) -> [UInt8]? {
         let view = keeper.view.withLock { $0 }
         return view.record.host(withKey: certificate?.pin) == nil ? nil : Array(view.keys.utf8)
-    }
-
-    /// The encoded `BackupSecrets`, for the same hosts as `keys`.
-    func backupSecrets(_ request: BackupSecrets, for certificate: PeerCertificate?) -> [UInt8]? {
-        keys(for: certificate) == nil ? nil : config?.secrets(for: request).encoded()
     }
 
     func handle(

@@ -6,6 +6,7 @@ internal import Host
 internal import Member
 internal import NIOCore
 internal import NIOPosix
+internal import Offline
 internal import Raft
 internal import Settings
 internal import Storage
@@ -14,7 +15,7 @@ extension ServerNode {
     static func settings(
         _ configuration: Configuration, _ stored: StoredIdentity,
         _ group: MultiThreadedEventLoopGroup, _ clocks: PeerClocks
-    ) -> ReplicaSettings {
+    ) throws(NodeError) -> ReplicaSettings {
         var settings = ReplicaSettings(
             identity: stored.identity,
             member: MemberRow(
@@ -48,6 +49,11 @@ extension ServerNode {
         settings.requestTimeoutMilliseconds = UInt64(configuration.requestTimeout.milliseconds)
         settings.autoCompaction = configuration.autoCompaction
         settings.standbySource = configuration.standby.source
+        do throws(CommandError) {
+            settings.initialSource = try CAFolder(of: configuration)?.initialSource()
+        } catch {
+            throw .offline(error)
+        }
         if configuration.standby.hasDefaultRetention {
             settings.autoCompaction = .periodic(StandbySettings.retention)
             settings.executor.compactsOnlyAsStandby = true

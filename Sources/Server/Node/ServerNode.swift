@@ -114,7 +114,7 @@ final class ServerNode {
         metrics = ServerNode.metrics(configuration, stored.identity)
         startedWithPeers = stored.initialMembers.count + stored.peers.count > 1
         disk = ServerNode.disk(of: directory, metrics, logger)
-        var settings = ServerNode.settings(configuration, stored, nodeLoops.group, clocks)
+        var settings = try ServerNode.settings(configuration, stored, nodeLoops.group, clocks)
         let opened = try Self.openStore(in: directory, on: disk, settings, preloader, logger)
         settings.member.peerURLs = configuration.listedURLs(stored, opened.pages, logger)
         pages = opened.pages
@@ -184,19 +184,19 @@ final class ServerNode {
             configuration: configuration, records: records, inbox: inbox, client: client,
             peers: peers, metrics: metrics.certificates, logger: logger)
         backups.ca = caKeeper
-        configKeeper = ConfigKeeper(
-            flags: configuration, directory: directory, backups: backups, ca: caKeeper,
-            client: client, observer: observer)
-        peers.joinService = caKeeper.map {
-            JoinService(
-                keeper: $0, config: configKeeper, settings: configuration.inheritedSettings,
-                logger: logger)
-        }
-        standby = StandbyThread(
+        let standby = StandbyThread(
             configuration: configuration, identity: identity, pages: pages,
             directory: directory.path, inbox: inbox,
-            backups: backups, metrics: metrics, logger: logger)
-        member.replica.standbyCommandEnded = standby?.commandEnded
+            backups: backups, metrics: metrics, events: observer.events, logger: logger)
+        self.standby = standby
+        configKeeper = ConfigKeeper(
+            flags: configuration, directory: directory, backups: backups, ca: caKeeper,
+            standby: standby, client: client, observer: observer)
+        peers.secrets = configKeeper?.secrets
+        peers.joinService = caKeeper.map {
+            JoinService(keeper: $0, settings: configuration.inheritedSettings, logger: logger)
+        }
+        member.replica.standbyCommandEnded = standby.commandEnded
         member.replica.leaseExpired = audit?.leaseExpired
         // With fewer than four processors, none is idle while the replica is busy.
         if configuration.loopCount >= 3 {
@@ -267,17 +267,17 @@ final class ServerNode {
 
     /// Starts the jobs that follow the replicated state.
     private func startFollowers() {
-        configKeeper?.start()
         standby?.start()
+        configKeeper?.start()
         statefulSet?.start()
         caKeeper?.start()
         clockCheck.start(of: identity.member, pages: pages, inbox: inbox, clocks: clocks)
         records.start(publishedOn: peerGroup.next()) {
-            [configKeeper, caKeeper, backups, standby] state in
+            [configKeeper, caKeeper, backups, standby] state, former in
             configKeeper?.worker.wake()
             caKeeper?.worker.wake()
             backups.follow(state.archive)
-            if state.isReadOnly { standby?.resume() }
+            standby?.note(state.standby, after: former?.standby)
         }
     }
 

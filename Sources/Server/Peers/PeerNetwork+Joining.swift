@@ -35,7 +35,7 @@ extension PeerNetwork {
         case .backupSecretsRequest:
             let request = try BackupSecrets(decoding: bytes)
             sendResponse(
-                connection, joinService?.backupSecrets(request, for: connection.certificate))
+                connection, secrets?.response(to: request, from: connection.certificate)?.encoded())
         case .bootstrapProposal:
             let refusal = "\(identity.name) already belongs to a cluster, or is bootstrapping one"
             sendResponse(
@@ -175,3 +175,5 @@ extension PeerNetwork {
         }
     }
 }
+
+extension PeerCertificate: HostCertificate {}

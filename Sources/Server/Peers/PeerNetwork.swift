@@ -40,9 +40,10 @@ final class PeerNetwork: @unchecked Sendable {
     private(set) var accepted: [PeerConnection] = []
     /// Requests of non-members that are waiting for the replica; the next request prunes abandoned ones.
     var joiners: [Joiner] = []
-    /// Nil unless this member manages a CA; set before the peer ports open.
-    var joinService: JoinService?
     var joinerCount: UInt64 = 0
+    /// Nil unless this member manages a CA, or keeps secrets; both are set before the peer ports open.
+    var joinService: JoinService?
+    var secrets: SecretStore?
     private var isStopping = false
     private var isRemoved = false
     private var listeners: [PeerListener] = []
@@ -491,8 +492,6 @@ extension PeerNetwork: PeerHandler {
         sendResponses(refusals, on: connection, metrics.counts(of: connection.peer))
     }
 }
-
-extension PeerCertificate: HostCertificate {}
 
 extension PeerConnection {
     /// The newest format that both ends can read.

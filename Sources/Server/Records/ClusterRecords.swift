@@ -17,11 +17,12 @@ final class ClusterRecords: @unchecked Sendable {
         var timeline: StoreTimeline?
         /// Nil until the database has tables.
         var ca: CARecord?
-        /// Whether the cluster is a standby, or demoted; a standby's whole record changes too often.
-        var isReadOnly = false
+        /// A standby's whole record changes too often.
+        var standby = StandbyStage(.empty)
         var members: [WireMember] = []
         /// Whether authentication is on.
         var hasUsers = false
+        var authRevision: Int64 = 0
     }
 
     private let monitor = Monitor()
@@ -39,9 +40,10 @@ final class ClusterRecords: @unchecked Sendable {
                 archive: try ArchiveRecord(storedOn: connection),
                 timeline: try StoreTimeline(storedOn: connection),
                 ca: try CARecord(storedOn: connection),
-                isReadOnly: try StandbyRecord(storedOn: connection).phase.isReadOnly,
+                standby: StandbyStage(try StandbyRecord(storedOn: connection)),
                 members: try MemberTable(connection: connection).all().map(WireMember.init),
-                hasUsers: try MetaTable(connection: connection).value(.authEnabled) == 1)
+                hasUsers: try MetaTable(connection: connection).value(.authEnabled) == 1,
+                authRevision: try MetaTable(connection: connection).value(.authRevision) ?? 0)
         }
     }
 
@@ -52,10 +54,12 @@ final class ClusterRecords: @unchecked Sendable {
         do throws(StorageError) { return try query.current() } catch { return nil }
     }
 
-    /// Calls `changed` with the present records, and then with each new state that it finds.
+    /// Calls `changed` with the present records, and then with each new state that it finds, and the one before.
     ///
     /// - Parameter loop: the replica's, whose turn must have ended so that `SharedStatus` agrees with the records.
-    func start(publishedOn loop: any EventLoop, changed: @escaping @Sendable (State) -> Void) {
+    func start(
+        publishedOn loop: any EventLoop, changed: @escaping @Sendable (State, State?) -> Void
+    ) {
         monitor.withLock {
             query.onChange { [worker] in
                 if loop.inEventLoop { loop.execute(worker.wake) } else { worker.wake() }
@@ -65,7 +69,7 @@ final class ClusterRecords: @unchecked Sendable {
             var known: State?
             repeat {
                 let state = current
-                if let state, state != known { changed(state) }
+                if let state, state != known { changed(state, known) }
                 known = state
                 _ = worker.stopping.pause(until: MonotonicClock.nanoseconds + Self.gapNanoseconds)
             } while worker.wait(milliseconds: known == nil ? Self.retryMilliseconds : .max)

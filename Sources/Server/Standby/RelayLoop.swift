@@ -14,7 +14,7 @@ internal import Standby
 internal import Storage
 internal import Synchronization
 
-/// Runs on members with `--martlet-standby-of`.
+/// Starts once its member has a source.
 final class RelayLoop: RelayHost, @unchecked Sendable {
     // @unchecked Sendable: every var is confined to `loop`.
 
@@ -24,36 +24,55 @@ final class RelayLoop: RelayHost, @unchecked Sendable {
     private static let timeoutMilliseconds = 10_000
     private static let windowBytes: Int32 = 8 << 20
 
-    private let loop = SourceChannel.relayLoop
-    private let options: StandbyOptions
+    private let identity: Identity
+    private let pages: PageStore
     private let inbox: ReplicaInbox
     private let metrics: StandbyMetrics
     private let failures: RateLimitedWarning
     /// Held while an outcome is posted, because the clients' loops may be gone once `stop` has returned.
     private let isStopped = Mutex(false)
+    private let hasStarted = Atomic<Bool>(false)
+    private var options: StandbyOptions?
     private var relay: SourceRelay?
     private var calls: [SourceRelay.Call] = []
     private var isStepDue = false
     private var timer: Scheduled<Void>?
 
-    init(_ options: StandbyOptions, inbox: ReplicaInbox, metrics: StandbyMetrics, logger: Logger) {
-        self.options = options
+    init(
+        of identity: Identity, pages: PageStore, inbox: ReplicaInbox, metrics: StandbyMetrics,
+        logger: Logger
+    ) {
+        self.identity = identity
+        self.pages = pages
         self.inbox = inbox
         self.metrics = metrics
         failures = RateLimitedWarning(logger)
     }
 
-    func start(as identity: Identity, pages: PageStore) {
+    /// Its thread starts with the first use.
+    private var loop: any EventLoop { SourceChannel.relayLoop }
+
+    var isStarted: Bool { hasStarted.load(ordering: .acquiring) }
+
+    /// Calls must not overlap.
+    func follow(_ options: StandbyOptions) {
+        guard options.settings.isOn || isStarted else { return }
+        hasStarted.store(true, ordering: .releasing)
         loop.execute { [self] in
+            guard !isStopped.withLock({ $0 }) else { return }
+            self.options = options
+            if let relay { return relay.follow(options) }
             relay = SourceRelay(
                 options, member: identity.member, pages: pages, status: inbox.status, host: self)
             tick()
         }
+        inbox.status.relay.hasSource = options.settings.isOn
     }
 
     /// Does not wait long for a loop that a disk has blocked.
     func stop() {
         isStopped.withLock { $0 = true }
+        guard isStarted else { return }
         let ended = StopSignal()
         loop.execute { [self] in
             timer?.cancel()
@@ -116,6 +135,7 @@ final class RelayLoop: RelayHost, @unchecked Sendable {
     func connect(to endpoint: EndpointURL) -> any SourceConnection {
         // The next step makes the first call.
         stepSoon()
+        guard let options else { preconditionFailure("the relay has started without options") }
         return SourceChannel(
             to: options.settings.target(endpoint), on: loop, windowBytes: Self.windowBytes,
             messageBytesMax: options.budget.messageBytes,

@@ -15,7 +15,14 @@ internal import Standby
 internal import Storage
 internal import Synchronization
 
-/// Also runs on a member without the flags once its cluster is a standby, which that member must still report.
+/// The source as a member's flags and the cluster setting make it.
+struct FollowedSource: Equatable {
+    let settings: StandbySettings
+    /// Why the member cannot forward to it.
+    let misconfiguration: String?
+}
+
+/// Also runs on a member without a source once its cluster is a standby, which that member must still report.
 final class StandbyThread: StandbyHost, @unchecked Sendable {
     // @unchecked Sendable: `monitor` guards the vars after it; the others belong to the thread.
     private let configuration: Configuration
@@ -30,11 +37,16 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
     private let failures: RateLimitedWarning
     private let reader: LoopStore
     private let worker = Worker("standby")
-    /// Nil unless the member is configured as a standby.
-    let relay: RelayLoop?
+    private let events: EventJournal
+    let relay: RelayLoop
+    /// The options with the newest source, and whether the member has started.
+    private let wanted: Mutex<(options: StandbyOptions, isStarted: Bool)>
+    /// Whether `options` has an older source.
+    private let isOutdated = Atomic<Bool>(false)
     private var follower: SourceFollower?
     private var scout: SourceScout?
     private var record: StandbyRecord?
+    private var loggedPhase: StandbyRecord.Phase?
     private var readIndex = LogIndex.zero
     private let monitor = Monitor()
     private let responded = MonitorCondition()
@@ -49,7 +61,8 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     init(
         configuration: Configuration, identity: Identity, pages: PageStore, directory: String,
-        inbox: ReplicaInbox, backups: Backups, metrics: Metrics, logger: Logger
+        inbox: ReplicaInbox, backups: Backups, metrics: Metrics, events: EventJournal,
+        logger: Logger
     ) {
         self.configuration = configuration
         self.identity = identity
@@ -58,42 +71,63 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         archive = metrics.archive
         self.inbox = inbox
         self.metrics = metrics.standby
+        self.events = events
         self.logger = logger
         failures = RateLimitedWarning(logger)
         var options = StandbyOptions(
-            configuration.standby, clusterID: identity.clusterID,
+            StandbySettings(), clusterID: identity.clusterID,
             budget: configuration.memoryBudget,
             spoolPath: "\(directory)/db")
         options.quotaBytes = configuration.quotaBackendBytes
         options.requestBytesMax = configuration.requestBytesMax
         options.operationsMax = configuration.maxTxnOps
-        options.misconfiguration = configuration.relayMisconfiguration
         self.options = options
-        relay =
-            configuration.standby.isOn
-            ? RelayLoop(options, inbox: inbox, metrics: metrics.standby, logger: logger) : nil
+        wanted = Mutex((options, false))
+        relay = RelayLoop(
+            of: identity, pages: pages, inbox: inbox, metrics: metrics.standby, logger: logger)
         reader = LoopStore(pages: pages) { _ in }
     }
 
-    func start() {
-        relay?.start(as: identity, pages: pages)
-        if configuration.standby.isOn { resume() }
+    func start() { change { $0.isStarted = true } }
+
+    /// Any thread may call this, also before the start.
+    func follow(_ source: FollowedSource) {
+        change {
+            $0.options.settings = source.settings
+            $0.options.misconfiguration = source.misconfiguration
+        }
     }
 
-    /// Starts or wakes the thread, because the cluster is read-only.
-    func resume() {
+    private func change(_ body: (inout (options: StandbyOptions, isStarted: Bool)) -> Void) {
+        wanted.withLock { wanted in
+            body(&wanted)
+            guard wanted.isStarted else { return }
+            isOutdated.store(true, ordering: .releasing)
+            relay.follow(wanted.options)
+            if wanted.options.settings.isOn { resume() }
+        }
+    }
+
+    /// Called when the cluster's records have changed.
+    func note(_ stage: StandbyStage, after former: StandbyStage?) {
+        if inbox.status.raft.leader == identity.member { events.note(stage, after: former) }
+        if stage.phase.isReadOnly { resume() }
+    }
+
+    /// Starts or wakes the thread.
+    private func resume() {
         worker.start { [self] in
             while worker.wait(milliseconds: step()) {}
             follower = nil
             scout = nil
         }
-        if !configuration.standby.isOn { worker.wake() }
+        worker.wake()
     }
 
     /// Abandons the thread if it is blocked, as in a DNS lookup.
     func stop() {
         worker.cancel()
-        relay?.stop()
+        relay.stop()
         worker.join(withinMilliseconds: Self.stopMilliseconds)
     }
 
@@ -107,10 +141,18 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     /// Returns the pause before the next step, in milliseconds.
     private func step() -> UInt64 {
+        if isOutdated.exchange(false, ordering: .acquiring) {
+            options = wanted.withLock { $0.options }
+            follower = nil
+            scout = nil
+        }
         guard
-            configuration.standby.isOn || inbox.status.published.access != .readWrite
+            options.settings.isOn || inbox.status.published.access != .readWrite
                 || record?.phase.isReadOnly == true
-        else { return Self.ordinaryPollMilliseconds }
+        else {
+            if record != nil { forgetRecord() }
+            return Self.ordinaryPollMilliseconds
+        }
         let term = leadingTerm
         let quota = inbox.status.settings.quotaBytes(or: configuration.quotaBackendBytes)
         if term != follower?.term || quota != options.quotaBytes {
@@ -137,6 +179,16 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         scout?.step()
     }
 
+    /// An ordinary cluster without a source reports nothing of its past as a standby.
+    private func forgetRecord() {
+        record = nil
+        readIndex = .zero
+        metrics.state.withLock {
+            $0.record = .empty
+            $0.progress = nil
+        }
+    }
+
     private func publishRecord() {
         let index = inbox.status.published.applied
         guard index != readIndex, inbox.status.replica.incarnation != 0 else { return }
@@ -151,7 +203,9 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
                     $0.revision = view.revision
                     $0.changeSecond = second
                 }
-                if stored.phase != record?.phase { log(stored, revision: view.revision) }
+                if exchange(&loggedPhase, with: stored.phase) != stored.phase {
+                    log(stored, revision: view.revision)
+                }
                 if stored.relays != (record?.relays ?? false), stored.phase == .following {
                     logger.info(
                         stored.relays
@@ -164,7 +218,9 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
                             ? "began a rollback to etcd" : "gave up the rollback to etcd",
                         metadata: ["reason": "\(stored.rollback.reason)"])
                 }
-                if relay == nil { inbox.status.relay.condition.isUnavailable = stored.relay.isOn }
+                if !relay.isStarted {
+                    inbox.status.relay.condition.isUnavailable = stored.relay.isOn
+                }
                 record = stored
                 readIndex = index
             }
@@ -191,7 +247,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
             metadata["reason"] = "\(record.stopReason)"
             logger.error("stopped following the source; the data is kept", metadata: metadata)
         default:
-            guard configuration.standby.isOn else { return }
+            guard configuration.standby.isOn, options.settings.isOn else { return }
             logger.warning(
                 "this cluster is not a standby: --martlet-standby-of needs a new or a demoted cluster, or a rollback"
             )
@@ -210,7 +266,10 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     var now: Tick { MonotonicClock.now }
     var second: Int64 { WallClock.secondsSince1970 }
-    var isStopping: Bool { worker.stopping.isTriggered || leadingTerm != follower?.term }
+    var isStopping: Bool {
+        worker.stopping.isTriggered || leadingTerm != follower?.term
+            || isOutdated.load(ordering: .relaxed)
+    }
 
     func wait(milliseconds: UInt64) {
         // A long wait must not hide a forced promotion from the metrics.
@@ -226,7 +285,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     func readQuota(at endpoint: EndpointURL) -> () -> SourceQuota {
         let reading = Parallel<SourceQuota>()
-        reading.start { [settings = configuration.standby] in
+        reading.start { [settings = options.settings] in
             settings.quotaBytes(at: endpoint).map(SourceQuota.bytes) ?? .unknown
         }
         return { reading.wait(forMoreThan: 0, until: 0)[0] ?? .pending }
@@ -255,7 +314,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
 
     func connect(to endpoint: EndpointURL, windowBytes: Int32) -> any SourceConnection {
         SourceChannel(
-            to: configuration.standby.target(endpoint), on: SourceChannel.followerLoop,
+            to: options.settings.target(endpoint), on: SourceChannel.followerLoop,
             windowBytes: windowBytes,
             messageBytesMax: options.budget.sourceMessageBytes
         ) { [weak self] in

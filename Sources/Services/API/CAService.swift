@@ -34,7 +34,12 @@ final class CAService {
     }
 
     static func isAdministrator(_ call: any ServiceCall) -> Bool {
-        call.credentials.commonName?.utf8Bytes == AuthState.root
+        holder(of: call).utf8Bytes == AuthState.root
+    }
+
+    /// The name in the caller's certificate; empty for a guest, whose CA could put any name there.
+    private static func holder(of call: any ServiceCall) -> String {
+        call.credentials.isGuest ? "" : call.credentials.commonName ?? ""
     }
 
     private func handle(_ call: any ServiceCall, _ given: CARequest) throws(CallFailure) {
@@ -42,7 +47,7 @@ final class CAService {
             let text = "this member does not manage a CA: see ManagedCA.md"
             throw CallFailure(RPCStatus(.failedPrecondition, text))
         }
-        let caller = call.credentials.commonName ?? ""
+        let caller = Self.holder(of: call)
         let isOwnRenewal = given.action == .renew && !caller.isEmpty && given.name == caller
         guard given.action == .renew ? isOwnRenewal : Self.isAdministrator(call) else {
             throw CallFailure(.administratorRequired)

@@ -10,6 +10,8 @@ internal import Member
 package protocol ConfigPreparer: Sendable {
     /// Whether the member verifies its clients' certificates.
     var verifiesCertificates: Bool { get }
+    /// The common names that count as the administrator, besides root.
+    var administrators: [String] { get }
 
     /// Turns a client's request into one for the leader, without its secrets; it may block.
     func prepare(_ request: ConfigRequest, isVerified: Bool) -> ConfigRequest
@@ -32,7 +34,9 @@ final class ConfigService {
         guard let preparer = context.configPreparer else { throw CallFailure(.notCapable) }
         // With users, the router has demanded the role root. With a managed CA, that role proves too little.
         let isRoot = try auth.isEnabled() && context.signer == nil
-        let isVerified = isRoot || CAService.isAdministrator(call)
+        let isVerified =
+            isRoot || CAService.isAdministrator(call)
+            || preparer.administrators.contains { $0 == call.credentials.commonName }
         guard isVerified || !preparer.verifiesCertificates else {
             throw CallFailure(.administratorRequired)
         }

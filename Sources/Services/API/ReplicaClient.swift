@@ -171,7 +171,7 @@ package final class ReplicaClient {
 
     /// Submits a request that has its ticket, and keeps it if a rollback could make the leader refuse it.
     func sendToReplica(_ request: ReplicaRequest, _ ticket: CallTicket) {
-        if context.relay != nil { table.keep(request, for: ticket) }
+        if context.status.relay.hasSource { table.keep(request, for: ticket) }
         context.environment.submit(request)
     }
 

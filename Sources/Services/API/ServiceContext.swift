@@ -28,7 +28,7 @@ package final class ServiceContext {
     package var signer: (any CASigner)?
     /// Nil if cluster settings are unsupported.
     package var configPreparer: (any ConfigPreparer)?
-    /// Nil unless this member is configured as a standby.
+    /// Used only while the member has a source.
     package var relay: RelaySender?
     /// The cluster ID as text, which every API v2 response carries.
     package private(set) lazy var clusterIDText = identity.clusterID.idText

@@ -51,6 +51,8 @@ final class RelayClient {
         else {
             return nil
         }
+        // If a rollback has just switched, the leader refuses the request, and `retry` takes it.
+        guard context.status.published.access != .readWrite else { return nil }
         return try context.relayingRecord() == nil ? nil : self
     }
 
@@ -255,7 +257,7 @@ extension ServiceContext {
 
     /// The published record; nil unless this member relays writes.
     func relayingRecord() throws(CallFailure) -> StandbyRecord? {
-        guard relay != nil else { return nil }
+        guard status.relay.hasSource else { return nil }
         let record = try standbyRecord()
         return record.relays ? record : nil
     }

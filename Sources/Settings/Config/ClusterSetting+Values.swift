@@ -5,8 +5,6 @@ package import Etcd
 internal import Member
 
 extension ClusterSetting {
-    private static let off = "off"
-
     /// Accepts the name of the setting, of its flag, and of its variable.
     package init?(named text: String) {
         let name = text.drop { $0 == "-" }.lowercased().replacing("_", with: "-")
@@ -34,6 +32,16 @@ extension ClusterSetting {
             let size = text == Self.off ? -1 : Int64(text) ?? ByteSize.parse(text)
             guard let size else { throw ValueError(expected: "a size such as 4GiB, or off") }
             try FlagTable.flag(named: flag)?.value.apply("\(size)", &configuration)
+        case .source:
+            // The flag's default scheme depends on other flags.
+            let words = MemberSeeds.words(of: text)
+            guard text == Self.off || !words.isEmpty && words.allSatisfy({ $0.contains("://") })
+            else {
+                throw ValueError(
+                    expected: "the source's client URLs, such as https://10.0.0.1:2379, or off")
+            }
+            try FlagTable.flag(named: flag)?.value.apply(
+                text == Self.off ? "" : text, &configuration)
         default: try FlagTable.flag(named: flag)?.value.apply(text, &configuration)
         }
     }
@@ -75,6 +83,9 @@ extension ClusterSetting {
         case .rpo: (text, number) = Self.shown(backup.rpo)
         case .archiveRetention: (text, number) = Self.shown(backup.retention)
         case .interval: (text, number) = Self.shown(backup.interval)
+        case .source:
+            text = configuration.standby.isOn ? configuration.standby.source : Self.off
+            number = 0
         case .keep:
             text = "\(backup.keep)"
             number = Int64(backup.keep)
@@ -109,7 +120,10 @@ extension Configuration {
             by: ClusterSetting.allCases.map { setting in
                 .with {
                     $0.name = setting.rawValue
-                    $0.text = FlagTable.flag(named: setting.flag)?.defaultText ?? ""
+                    $0.text =
+                        setting == .source
+                        ? ClusterSetting.off
+                        : FlagTable.flag(named: setting.flag)?.defaultText ?? ""
                 }
             })
         return ClusterSetting.allCases.filter { $0.value(in: self) != $0.value(in: defaults) }

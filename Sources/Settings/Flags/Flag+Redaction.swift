@@ -20,7 +20,7 @@ extension Flag {
         "discovery-cacert", "discovery-cert", "client-cert-allowed-hostname",
         "peer-cert-allowed-cn", "peer-cert-allowed-hostname", "martlet-audit-log",
         "martlet-backup-s3", "martlet-standby-cacert", "martlet-standby-cert",
-        "martlet-failure-domain",
+        "martlet-failure-domain", "martlet-administrator",
     ]
 
     private var isPublic: Bool {

@@ -163,6 +163,11 @@ extension FlagTable {
             value: .limit(\.authTokenTTLSeconds, in: 1...Int(Int32.max), zeroMeans: 300),
             help: "Seconds after its last use at which a simple token expires."),
         Flag(
+            "martlet-administrator", default: "", group: .auth, value: .words(\.administrators),
+            help:
+                "Common names (CN) of the client certificates that may change the cluster settings. With this, "
+                + "members also store the cluster's recovery key and credentials."),
+        Flag(
             "martlet-anonymous-status", default: "false", group: .auth,
             value: .boolean(\.allowsAnonymousStatus),
             help:

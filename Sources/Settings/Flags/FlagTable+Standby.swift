@@ -21,7 +21,10 @@ package struct StandbySettings: Sendable, Equatable {
     /// The history that a standby keeps without `--auto-compaction-retention`; Kubernetes keeps five minutes.
     package static let retention = Duration.seconds(3600)
 
+    package init() {}
+
     package var isOn: Bool { !endpoints.isEmpty }
+    package var hasCredentials: Bool { !certFile.isEmpty || !user.isEmpty }
     /// The source's name in messages.
     package var source: String { endpoints.map(\.description).joined(separator: ",") }
 }
@@ -29,7 +32,7 @@ package struct StandbySettings: Sendable, Equatable {
 extension Configuration {
     /// Why relaying would open the source to clients that it refuses itself; nil if it would not.
     package var relayMisconfiguration: String? {
-        guard standby.isOn else { return "it lacks --martlet-standby-of" }
+        guard standby.isOn else { return "it has no source: see standby-of in Settings.md" }
         guard !standby.certFile.isEmpty, standby.endpoints.contains(where: \.scheme.isSecure) else {
             return nil
         }

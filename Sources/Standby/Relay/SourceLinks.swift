@@ -17,7 +17,7 @@ final class SourceLinks {
     /// An endpoint may be a load balancer, which leads the next connection to another member.
     private static let candidatesPerEndpointMax = 3
 
-    private let settings: StandbySettings
+    private var settings: StandbySettings
     private unowned let host: any RelayHost
     private(set) var current: SourceLink?
     private var candidates: [SourceLink] = []
@@ -46,6 +46,13 @@ final class SourceLinks {
     var failureText: String {
         if let current { return "\(current.endpoint): \(SourceLink.silence)" }
         return lastFailure.map { "\($0.endpoint): \($0.failure)" } ?? "no response"
+    }
+
+    /// Retires all links, so that the next update dials with these settings.
+    func replace(with settings: StandbySettings) {
+        self.settings = settings
+        pauses = [:]
+        for link in all { link.retire(.interrupted, now: host.now) }
     }
 
     /// Replaces the links that have failed or are overdue.
@@ -81,7 +88,7 @@ final class SourceLinks {
 
     private func note(_ failure: StandbyFailure, at endpoint: EndpointURL) {
         next.dial = host.now
-        // The witness has changed, which is no fault of the member.
+        // The witness or the settings have changed, which is no fault of the member.
         guard failure != .interrupted else { return next.index = 0 }
         let refusals = failure.isOutage ? 0 : pauses[endpoint]?.refusals ?? 0
         let pause =

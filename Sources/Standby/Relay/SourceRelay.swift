@@ -51,7 +51,7 @@ package final class SourceRelay {
     private static let lagMillisecondsMax: UInt64 = 2000
     private static let lagCountMax = 1000
 
-    private let options: StandbyOptions
+    private var options: StandbyOptions
     private let member: MemberID
     private let status: SharedStatus
     private let reader: LoopStore
@@ -83,6 +83,12 @@ package final class SourceRelay {
         reader = LoopStore(pages: pages) { _ in }
         ledger = RelayLedger(now: host.now)
         links = SourceLinks(options.settings, host: host)
+    }
+
+    /// Uses another source or login for new calls; the open ones get their responses.
+    package func follow(_ options: StandbyOptions) {
+        if options.settings != self.options.settings { links.replace(with: options.settings) }
+        self.options = options
     }
 
     /// Whether steps are needed even without new requests or responses.

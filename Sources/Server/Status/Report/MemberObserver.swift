@@ -60,6 +60,14 @@ final class MemberObserver: Sendable {
         var refusedEntry: EntryID?
     }
 
+    /// What `ConfigKeeper` has last made of the flags and the cluster settings.
+    private struct Followed {
+        var configuration: Configuration
+        var report: ConfigReport?
+        var relayMisconfiguration: String?
+        var login = LoginCheck.Verdict()
+    }
+
     /// How far the archive may lag beyond its RPO, for example during a leader change, before the lag is reported.
     private static let archiveGraceSeconds: Int64 = 10
 
@@ -79,8 +87,7 @@ final class MemberObserver: Sendable {
     private let dataDirectory: String
     private let began = MonotonicClock.now
     private let state: Mutex<State>
-    /// The configuration with the cluster settings in place of their flags, and the report on them.
-    private let followed: Mutex<(configuration: Configuration, report: ConfigReport?)>
+    private let followed: Mutex<Followed>
 
     init(
         check: RestartCheck, leaderChangeFile: LeaderChangeFile, events: EventJournal,
@@ -90,7 +97,7 @@ final class MemberObserver: Sendable {
         self.memory = memory
         self.leaderChangeFile = leaderChangeFile
         self.events = events
-        followed = Mutex((check.running, nil))
+        followed = Mutex(Followed(configuration: check.running))
         restartChecker = RestartChecker(check)
         shownSettings = check.source?.shown ?? []
         metrics.restart.bind(restartChecker)
@@ -112,8 +119,15 @@ final class MemberObserver: Sendable {
 
     var history: LoadHistory { state.withLock { $0.history } }
 
-    func follow(_ effective: Configuration, _ report: ConfigReport) {
-        followed.withLock { $0 = (effective, report) }
+    func follow(
+        _ effective: Configuration, _ report: ConfigReport, source: FollowedSource,
+        login: LoginCheck.Verdict
+    ) {
+        followed.withLock {
+            $0 = Followed(
+                configuration: effective, report: report,
+                relayMisconfiguration: source.misconfiguration, login: login)
+        }
         space.follow(effective)
         let isInactive =
             report.hasInheritedSettings
@@ -164,6 +178,7 @@ final class MemberObserver: Sendable {
 
     /// Refreshes the certificates, the half-open connections and the backup state.
     func refresh() {
+        let configuration = followed.withLock { $0.configuration }
         let stamps = configuration.tlsFiles.map { FileStamp(path: $0) }
         // Always retry after an error, because fixing a file's permissions does not change its stamp.
         if state.withLock({ $0.stamps != stamps || $0.fileError != nil }) {
@@ -226,19 +241,32 @@ final class MemberObserver: Sendable {
         report.orphanedClients = metrics.certificates.orphanedClients
         report.restart = restartChecker.request()
         report.quotas = metrics.quotas.report
-        report.standby = metrics.standby.report
-        report.standby?.isConfigured = configuration.standby.isOn
-        report.standby?.relay?.misconfiguration = configuration.relayMisconfiguration ?? ""
-        report.standby?.relay?.target = .with {
-            $0.endpoints = configuration.standby.endpoints.map(\.description)
-            $0.requestBytesMax = Int64(configuration.requestBytesMax)
-            $0.operationsMax = Int64(configuration.maxTxnOps)
-        }
-        report.standby?.relay?.verifiesCertificates = configuration.requiresClientCertificate
+        report.standby = standbyReport
         addStatus(to: &report)
         addSettings(to: &report)
         addClients(to: &report)
         state.withLock { add($0, to: &report) }
+        return report
+    }
+
+    private var standbyReport: StandbyReport {
+        let followed = followed.withLock { $0 }
+        let source = followed.configuration.standby
+        let users = status.published.authMark
+        var report = metrics.standby.report
+        report.isConfigured = source.isOn
+        report.relay?.misconfiguration = followed.relayMisconfiguration ?? ""
+        report.relay?.verifiesCertificates = configuration.requiresClientCertificate
+        report.relay?.target = .with {
+            $0.endpoints = source.endpoints.map(\.description)
+            $0.requestBytesMax = Int64(configuration.requestBytesMax)
+            $0.operationsMax = Int64(configuration.maxTxnOps)
+            $0.hasTLSFiles = !source.caFile.isEmpty || !source.certFile.isEmpty
+            guard users.isEnabled else { return }
+            $0.isLoginUnchecked = followed.login.users != users
+            $0.loginProblem = followed.login.problem
+            $0.loginNeedsTLS = source.user.isEmpty
+        }
         return report
     }
 

@@ -1,8 +1,9 @@
-// BackupSecretFiles.swift: the recovery keys and bucket credentials that a member with a managed CA keeps.
+// SecretFiles.swift: the recovery keys and credentials that a member keeps for its cluster.
 // Belongs here: their names and contents. Never here: when they change (ConfigKeeper.swift).
 //
 //   backup.key      every recovery key, as a file of age identities
 //   bucket-ID       credentials: AWS variables, and the bucket's CAs; ID is the file's digest
+//   source-ID       the same for a standby's source (SourceCredentials.swift)
 //   backup.config   a `SettingsCopy`, for commands on this host, and for a restore to a time with older settings
 
 package import Backup
@@ -13,7 +14,7 @@ internal import Settings
 internal import Storage
 
 extension CAFolder {
-    private static let credentialsPrefix = "bucket-"
+    private static let credentialsPrefixes = ["bucket-", "source-"]
 
     package func recoveryKeys() throws(CommandError) -> [RecoveryKey] {
         try bytes("backup.key").isEmpty ? [] : try RecoveryKey.all(inFile: "\(path)/backup.key")
@@ -34,30 +35,40 @@ extension CAFolder {
             try write("backup.key", try recoveryKeys().adding(keys).text)
         }
         for text in secrets.credentials {
-            try write(Self.credentialsPrefix + BucketCredentials.id(of: text), text)
+            let prefix = Self.credentialsPrefixes[SourceCredentials(text: text) == nil ? 0 : 1]
+            try write(prefix + BucketCredentials.id(of: text), text)
         }
     }
 
     /// Nil if this member lacks them.
     package func credentials(_ id: String) throws(CommandError) -> BucketCredentials? {
-        guard id.utf8.count == 32, id.allSatisfy(\.isHexDigit) else { return nil }
-        let name = Self.credentialsPrefix + id
-        let text = String(decoding: try bytes(name), as: UTF8.self)
-        return BucketCredentials.id(of: text) == id
-            ? BucketCredentials(text: text, file: "\(path)/\(name)") : nil
+        try credentialsFile(id).map { BucketCredentials(text: $0.text, file: $0.path) }
     }
 
-    /// The IDs of all stored credentials.
-    package func storedCredentials() throws(CommandError) -> [String] {
-        let ids = try refusingOnError { try PosixDisk().list(path) }
-            .filter { $0.hasPrefix(Self.credentialsPrefix) }
-            .map { String($0.dropFirst(Self.credentialsPrefix.count)) }
-        return try ids.map { (id) throws(CommandError) in try credentials(id) == nil ? [] : [id] }
-            .flatMap { $0 }
+    /// The file of a bucket's or a source's credentials; nil if this member lacks them.
+    package func credentialsFile(_ id: String) throws(CommandError) -> (text: String, path: String)?
+    {
+        guard id.utf8.count == 32, id.allSatisfy(\.isHexDigit) else { return nil }
+        for name in Self.credentialsPrefixes.map({ $0 + id }) {
+            let text = String(decoding: try bytes(name), as: UTF8.self)
+            if BucketCredentials.id(of: text) == id { return (text, "\(path)/\(name)") }
+        }
+        return nil
+    }
+
+    /// The texts of all stored credentials, by ID.
+    package func storedCredentials() throws(CommandError) -> [String: String] {
+        guard InputFile.isDirectory(path) else { return [:] }
+        var texts: [String: String] = [:]
+        for name in try refusingOnError({ try PosixDisk().list(path) }) {
+            guard let id = name.splitOnce(at: "-").1 else { continue }
+            texts[id] = try credentialsFile(id)?.text
+        }
+        return texts
     }
 
     package func removeCredentials(_ id: String) throws(CommandError) {
-        try refusingOnError { try PosixDisk().remove("\(path)/\(Self.credentialsPrefix)\(id)") }
+        for prefix in Self.credentialsPrefixes { try remove(prefix + id) }
     }
 }
 
