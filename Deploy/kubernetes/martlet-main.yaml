@@ -30,7 +30,7 @@ spec:
         - {name: ETCD_MARTLET_MEMBERS, value: "@MEMBERS@"}
         # As kubeadm sets it for etcd.
         - {name: ETCD_WATCH_PROGRESS_NOTIFY_INTERVAL, value: 5s}
-        # Delete these five settings after the promotion.
+        # These five settings stay after the promotion, for a rollback.
         - {name: ETCD_MARTLET_STANDBY_OF, value: "https://127.0.0.1:2379"}
         - {name: ETCD_MARTLET_STANDBY_DISCOVER_MEMBERS, value: "true"}
         - {name: ETCD_MARTLET_STANDBY_CACERT, value: /pki/ca.crt}
@@ -57,6 +57,7 @@ spec:
         - {name: ETCD_PEER_TRUSTED_CA_FILE, value: /pki/ca.crt}
         - {name: ETCD_LISTEN_METRICS_URLS, value: "http://127.0.0.1:12381"}
         # For `martlet` and `etcdctl` in the pod.
+        - {name: ETCD_MARTLET_ADMINISTRATOR, value: kube-etcd-healthcheck-client}
         - {name: ETCDCTL_ENDPOINTS, value: "https://127.0.0.1:12379"}
         - {name: ETCDCTL_CACERT, value: /pki/ca.crt}
         - {name: ETCDCTL_CERT, value: /pki/healthcheck-client.crt}

@@ -5,7 +5,6 @@ Belongs here: what Kubeadm.md does with several members. Never here: kubeadm and
 
 from __future__ import annotations
 
-import re
 import subprocess
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -35,8 +34,10 @@ class Node:
         self.root = folder / self.name
         self.pki = self.root / "etc/kubernetes/pki/etcd"
         for name in "server", "peer", "healthcheck-client":
-            pair = authority.issue(name, [] if "client" in name else [self.host, "127.0.0.1"]).copy_to(self.pki)
-            pair.cert.rename(pair.cert.with_suffix(".crt"))
+            pair = authority.issue(f"kube-etcd-{name}", [] if "client" in name else [self.host, "127.0.0.1"])
+            pair = pair.copy_to(self.pki)
+            pair.cert.rename(self.pki / f"{name}.crt")
+            pair.key.rename(self.pki / f"{name}.key")
         (self.pki / "ca.crt").write_bytes(authority.cert.read_bytes())
 
     def start_etcd(self, nodes: list[Node]) -> None:
@@ -50,10 +51,10 @@ class Node:
         self.stack.callback(lambda: print(self.etcd.log.read_text()))
         self.stack.callback(self.etcd.kill)
 
-    def start_pod(self, nodes: list[Node], is_standby: bool) -> None:
+    def start_pod(self, nodes: list[Node]) -> None:
         text = (KUBERNETES / "martlet-main.yaml").read_text().replace("@NODE@", self.name)
         text = text.replace("@ADDRESS@", self.host).replace("@MEMBERS@", ",".join(each.host for each in nodes))
-        spec = objects(text if is_standby else re.sub(r".*ETCD_MARTLET_STANDBY_.*\n", "", text))[0]["spec"]
+        spec = objects(text)[0]["spec"]
         paths = {each["name"]: self.root / each["hostPath"]["path"][1:]
                  for each in spec["volumes"] if "hostPath" in each}
         for name in "data", "backups":
@@ -93,11 +94,13 @@ def test_three_members_forward_are_promoted_and_admit_a_fourth(tmp_path: Path):
         first = nodes[0]
         for node in nodes:
             node.start_etcd(nodes)
-            node.start_pod(nodes, is_standby=True)
+            node.start_pod(nodes)
         wait_until(lambda: first.put(b"/copied", 2379), "etcd serves", 60)
         first.martlet("bootstrap")
         wait_until(lambda: all(node.has(b"/copied") for node in nodes), "the copy is complete", 60)
+        key = first.martlet("backup", "encrypt")
         first.martlet("forward", "on", "--yes")
+        assert key.startswith("AGE-SECRET-KEY")
         keys = [node.name.encode() for node in nodes]
         for node, key in zip(nodes, keys, strict=True):
             assert node.put(key) and first.has(key, 2379)
@@ -112,11 +115,9 @@ def test_three_members_forward_are_promoted_and_admit_a_fourth(tmp_path: Path):
             node.etcd.kill()
         for node in nodes:
             node.martlet("backup", "check")
-        for node in nodes:
-            node.martlet("status", "--can-stop", node.name, "--wait=60s")
-            node.pod.terminate()
-            node.start_pod(nodes, is_standby=False)
-            wait_until(lambda node=node: node.put(b"/restarted"), "the member serves", 60)
+            assert list(node.root.glob("var/backups/martlet-main/encrypted/*"))
+        first.martlet("config", "set", "quota-backend-bytes=4GiB")
 
-        new.start_pod([*nodes, new], is_standby=False)
+        new.start_pod([*nodes, new])
         wait_until(lambda: all(node.has(key) for node in (*nodes, new) for key in keys), "all have the keys", 60)
+        wait_until(lambda: list(new.root.glob("var/backups/martlet-main/encrypted/*")), "it has the recovery key", 60)

@@ -109,7 +109,7 @@ class Forwarding(Group):
             self.start_the_standby, self.try_events_first, self.refuse_the_promotion, self.move_the_api_server,
             self.move_it_back, self.start_a_standby_for_events, self.move_both_stores, self.tell_kubeadm,
             self.promote_and_stop_etcd, self.upgrade_and_join, self.issue_certificates_for_a_new_node,
-            self.renew_the_certificates, self.remove_the_standby_settings,
+            self.renew_the_certificates, self.change_a_setting,
         )
 
     def describe(self) -> str:
@@ -234,21 +234,11 @@ class Forwarding(Group):
         assert in_pod(MAIN, "cat", "/pki/server.crt", "/pki/peer.crt") == "".join(certificates()[:2])
         self.writer.check()
 
-    def remove_the_standby_settings(self) -> None:
-        """The only member of each store restarts, so requests may fail."""
+    def change_a_setting(self) -> None:
+        in_pod(MAIN, "martlet", "config", "set", "quota-backend-bytes=4GiB")
+        assert "Backups are encrypted for" in in_pod(MAIN, "martlet", "config", "list")
+        assert metric(MAIN, "etcd_server_quota_backend_bytes") == 4 << 30
         self.writer.check()
-        self.writer.is_strict = False
-        start = time.monotonic()
-        for store in EVENTS, MAIN:
-            before = running("martlet")
-            shell(block("/ETCD_MARTLET_STANDBY_/d"), store, omit="omit on a single node")
-            wait(lambda before=before: running("martlet") - before, f"{store} has restarted", 420)
-            self.writer.check()
-        print(f"  the API server accepted no write for {self.writer.longest_gap(start):.1f} s")
-        for store in EVENTS, MAIN:
-            wait(lambda store=store: "STANDBY" not in in_pod(store, "env"), f"{store} has the new settings")
-            assert "standby" not in in_pod(store, *STATUS).lower()
-        self._add_event("restarted")
 
     def _bootstrap(self, store: str) -> None:
         wait(lambda: in_pod(store, "true") == "", f"{store} runs")
