@@ -495,6 +495,7 @@ arm64-sim: sim-build
 
 # Creates Debian root file systems, which takes minutes and needs root.
 try-packages: deb tarball image
+	Tests/Conformance/tools.sh --etcd
 	$(PROGRAMS) Packaging/try.sh $(SUITES)
 
 # Data directories are kept. The development container's volumes can only be emptied.

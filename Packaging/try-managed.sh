@@ -13,7 +13,7 @@ groups_of() { # NAME
   done
 }
 
-add_host() { # NUMBER
+boot_host() { # NUMBER
   local name=n$1 group link=eth0
   cp -a "$ROOTS/$suite" "$WORK/$name"
   cp "$PACKAGES"/martlet_*.deb "$WORK/$name/root"
@@ -31,6 +31,10 @@ add_host() { # NUMBER
     nsenter -t "${HOSTS[n1]}" -n ip link add "$name" master $link up type veth peer name $link netns "$process"
   fi
   nsenter -t "$process" -n sh -ec "ip address add 10.0.0.$1/24 dev $link; ip link set $link up"
+}
+
+add_host() { # NUMBER
+  boot_host "$1"
   apt install ./martlet_*.deb
 }
 

@@ -4,12 +4,13 @@
 #   try.sh [SUITE...]      default: bookworm trixie; noble is Ubuntu 24.04
 # Needs root, apt's network, 3 GB of disk, and what deb.sh, tarball.sh and image.sh have left in .build/packages.
 # MARTLET_PACKAGES names another folder of packages, MARTLET_ROOTS a folder that keeps the root file systems for later
-# runs, and MARTLET_TRIALS some of the trials below, such as "martlet_cluster etcd_cluster". The trial total_loss
-# needs KUBE_BIN, a folder with kube-apiserver, kubectl and minio.
+# runs, and MARTLET_TRIALS some of the trials below, such as "martlet_cluster etcd_cluster". The trials total_loss
+# and migration need KUBE_BIN, a folder with kube-apiserver, kubectl and minio; migration also needs the etcd 3.5 of
+# Tests/Conformance/tools.sh --etcd.
 # Belongs here: what a user does and sees. Never here: how the server behaves (Tests/Conformance).
 set -euo pipefail
 PACKAGES=$(cd "${MARTLET_PACKAGES:-$(dirname "$0")/../.build/packages}" && pwd)
-TRIALS=${MARTLET_TRIALS:-martlet etcd places martlet_cluster etcd_cluster managed ${KUBE_BIN:+total_loss}}
+TRIALS=${MARTLET_TRIALS:-martlet etcd places martlet_cluster etcd_cluster managed ${KUBE_BIN:+total_loss migration}}
 MIRROR=${MARTLET_MIRROR:-http://deb.debian.org/debian}
 UBUNTU=${MARTLET_UBUNTU_MIRROR:-http://archive.ubuntu.com/ubuntu}
 [ $# -gt 0 ] || set -- bookworm trixie
@@ -197,6 +198,7 @@ try_places() { # etcd's data where its owner put it
 . "$(dirname "$0")/try-cluster.sh"
 . "$(dirname "$0")/try-managed.sh"
 . "$(dirname "$0")/try-total-loss.sh"
+. "$(dirname "$0")/try-migration.sh"
 
 for suite; do
   [ -d "$ROOTS/$suite" ] || make_root >"$WORK/log" 2>&1
