@@ -15,15 +15,17 @@ pytestmark = pytest.mark.martlet
 
 @pytest.mark.cluster
 @pytest.mark.netns
-@pytest.mark.parametrize(("seed", "steps", "actions"), [
-    (21193, 6, {"join", "finish-rotation", "withdraw-now"}), (9672, 7, {"enable-auth", "lose-all", "months"})])
-def test_a_short_life_keeps_the_promises(seed, steps, actions):
+@pytest.mark.parametrize("actions", [
+    "create join issue begin-rotation finish-rotation withdraw-now",
+    "create rollback promote enable-auth encrypt bucket lose-all months"])
+def test_a_short_life_keeps_the_promises(actions):
     # A NAT needs nft, and an IPv6 address would change how the clients of concurrent tests resolve names.
-    # Whether a power cut happens depends on the machine's speed.
-    without = frozenset({"nat", "ipv6", "power-cut", "old-release"})
-    result = life.live(seed, Options(binary(), without=without, steps=steps, patience=90))
+    # Whether a power cut happens depends on the machine's speed. A member that is down would change the steps.
+    without = frozenset({"nat", "ipv6", "power-cut", "old-release", "from-etcd", "member-down"})
+    steps = [Step(name, seed) for seed, name in enumerate(actions.split(), 2)]
+    result = life.live(2, Options(binary(), without=without, patience=90), steps)
     assert not result.faults, result.faults[0].transcript
-    assert actions <= {step.action for step in result.steps}, "choose another seed that has these actions"
+    assert result.steps == steps
 
 
 def test_a_failure_is_shrunk_to_the_steps_and_variants_that_cause_it(monkeypatch):

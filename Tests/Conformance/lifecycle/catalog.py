@@ -35,6 +35,7 @@ VARIANTS = {
     "power-cut": "The member on a host is killed together with the operator's command.",
     "scheduled-only": "The bucket gets scheduled backups, and no archive.",
     "earlier-point": "A restore from the archive names a revision.",
+    "from-etcd": "The cluster is created as a standby of an etcd.",
     "old-release": "The cluster is created with the old release.",
 }
 # The cases of RestoreBug.swift.
@@ -72,3 +73,4 @@ APPLICATION = Need(lambda world: world.applications, "issue")
 RESUMED = Need(lambda world: not world.is_paused, "resume")
 ENCRYPTED = Need(lambda world: world.recovery_keys, "encrypt")
 BUCKET = Need(lambda world: "backup-s3" in world.settings, "bucket")
+PRIMARY = Need(lambda world: world.role == "primary", "promote")

@@ -65,7 +65,7 @@ def check_writes(world: World) -> None:
     host = world.any_member()
 
     def write() -> None:
-        with world.administrator(host) as client:
+        with world.source.client() if world.role == "following" else world.administrator(host) as client:
             revision = client.put(key, value).header.revision
         if revision <= world.revision:
             world.fail("1: revisions grow, also across restores", f"{revision} follows {world.revision}.")
@@ -75,6 +75,10 @@ def check_writes(world: World) -> None:
     world.data[key] = world.written[key] = value
     if world.recovery_keys:
         world.secrets.append(value)
+    if world.role == "forwarding":
+        with world.source.client() as client:
+            if {each.key: each.value for each in client.prefix(b"/data/").kvs} != world.data:
+                world.fail("1: etcd has every write until the promotion", key, is_fatal=True)
     for host in world.up():
         if differing := set(contents(world, host).items()) ^ set(world.data.items()):
             world.fail("1: every member has exactly the acknowledged writes", (host.name, differing), is_fatal=True)
@@ -103,7 +107,10 @@ def check_settings(world: World) -> None:
     def differences() -> object:
         listing = world.document(world.any_member(), "config", "list")
         actual = {each["name"]: each["value"] for each in listing["settings"] if each["origin"] == "cluster"}
+        source = actual.pop("standby-of", "off")
         wrong = dict(set(actual.items()) ^ set(world.settings.items()))
+        if source != (world.source.url if world.has_source else "off"):
+            wrong["standby-of"] = source
         if bool(listing["recovery_key"]) != bool(world.recovery_keys):
             wrong["recovery key"] = listing["recovery_key"]
         if wrong and all(name.startswith("backup-") for name in wrong) and is_reported(world, BACKUP_FINDINGS):

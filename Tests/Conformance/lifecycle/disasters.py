@@ -12,7 +12,7 @@ from offsite import PLACE
 
 from .applications import Identity
 from .backups import rehearse, restore_words, resume
-from .catalog import ALL_UP, BUCKET, ENCRYPTED, RESUMED, THREE, UPGRADED, Need, action
+from .catalog import ALL_UP, BUCKET, ENCRYPTED, PRIMARY, RESUMED, THREE, UPGRADED, Need, action
 from .checks import check_restored, contents
 from .hosts import Host
 from .keys import add_users, issue_to, renew_folder
@@ -51,7 +51,7 @@ def accept(world: World, point: Point | None, said: str = "") -> None:
         if world.held.keys() - world.data.keys():
             world.used.add("second-restore")
         check_restored(world, found, said)
-    world.data = found
+    world.data, world.has_source = found, False
     if not point or "second-restore" in world.without:
         world.held = {key: timeline for key, timeline in world.held.items() if key in found}
     world.points = [each for each in world.points if each.file]
@@ -77,20 +77,20 @@ def restore_in_place(world: World, point: Point | None, *source: object) -> None
     accept(world, point, done.stdout + done.stderr)
 
 
-@action(UPGRADED, ALL_UP, RESUMED, Need(lambda world: points(world, has_file=True), "snapshot"))
+@action(PRIMARY, UPGRADED, ALL_UP, RESUMED, Need(lambda world: points(world, has_file=True), "snapshot"))
 def restore_snapshot(world: World) -> None:
     point = one_of(world, points(world, has_file=True))
     flags = ["--allow-plain"] if world.recovery_keys else []
     restore_in_place(world, point, point.file, larger_bump(world, point), *flags)
 
 
-@action(UPGRADED, ALL_UP, BUCKET, RESUMED)
+@action(PRIMARY, UPGRADED, ALL_UP, BUCKET, RESUMED)
 def restore_archive(world: World) -> None:
     point = earlier_point(world)
     restore_in_place(world, point, f"--from={PLACE}", *([f"--to={point.revision}"] if point else []))
 
 
-@action(UPGRADED, THREE, ALL_UP, RESUMED)
+@action(PRIMARY, UPGRADED, THREE, ALL_UP, RESUMED)
 def lose_quorum(world: World) -> None:
     """One member survives. The other hosts return with empty data directories, or never."""
     survivor = world.any_member()
@@ -107,7 +107,7 @@ def lose_quorum(world: World) -> None:
     accept(world, Point(world.revision, world.data, world.settings, world.backup_changes))
 
 
-@action(UPGRADED, ENCRYPTED, BUCKET, RESUMED, weight=2)
+@action(PRIMARY, UPGRADED, ENCRYPTED, BUCKET, RESUMED, weight=2)
 def lose_all(world: World) -> None:
     lost, point = world.members, earlier_point(world)
     world.stop(*world.up())
@@ -132,7 +132,7 @@ def has_name(host: Host, name: str) -> bool:
     return name.encode() in Identity.read(host.pki, "member").openssl("x509", "-noout", "-text").stdout
 
 
-@action(UPGRADED, Need(lambda world: not world.recovery_keys and "backup-s3" not in world.settings),
+@action(PRIMARY, UPGRADED, Need(lambda world: not world.recovery_keys and "backup-s3" not in world.settings),
         Need(lambda world: points(world, has_file=True), "snapshot"), weight=0.7)
 def lose_all_and_ca(world: World) -> None:
     """A plain backup has no CA, so the cluster gets a new one, and the applications get new certificates."""

@@ -15,7 +15,7 @@ from managed_hosts import DAY, Done
 
 from .applications import Application, Identity
 from .backups import credentials, new_recovery_key, resume
-from .catalog import ALL_UP, APPLICATION, UPGRADED, Need, action
+from .catalog import ALL_UP, APPLICATION, PRIMARY, UPGRADED, Need, action
 from .checks import check_members
 from .hosts import Host
 from .members import finish_upgrade
@@ -63,7 +63,7 @@ def add_users(world: World) -> None:
     world.etcdctl("auth", "enable")
 
 
-@action(Need(lambda world: not world.has_users))
+@action(Need(lambda world: not world.has_users), PRIMARY)
 def enable_auth(world: World) -> None:
     add_users(world)
     world.has_users = True

@@ -17,14 +17,14 @@ from typing import NamedTuple
 
 from managed_hosts import Site
 
-from . import disasters  # noqa: F401  It declares the last actions.
+from . import disasters, migration  # noqa: F401  They declare the last actions.
 from .advice import follow_advice
 from .catalog import ACTIONS, VARIANTS
 from .checks import check_all
 from .world import Ended, Fault, Options, World
 
 # A life begins with about half of these, so that its other steps meet the features that they turn on.
-SETUP = ["join", "issue", "issue", "enable-auth", "encrypt"]
+SETUP = ["forward", "forward", "join", "issue", "issue", "enable-auth", "encrypt"]
 
 
 class Step(NamedTuple):
@@ -86,7 +86,7 @@ def live(seed: int, options: Options, steps: list[Step] | None = None) -> Life:
     random, taken = Random(seed), []
     without = {name for name in sorted(VARIANTS) if random.random() < 0.5} | options.without
     with tempfile.TemporaryDirectory(prefix="lifecycle-") as folder:
-        site = Site(Path(folder))
+        site, world = Site(Path(folder)), None
         try:
             world = World(site, options, without, random.getrandbits(32))
             with world.store, suppress(Ended):
@@ -105,6 +105,8 @@ def live(seed: int, options: Options, steps: list[Step] | None = None) -> Life:
         finally:
             for host in site.hosts:
                 host.member.kill()
+            if world and world.source:
+                world.source.process.kill()
             site.network.close()
     for each in [*world.applications, *world.withdrawn, *world.retired]:
         if each.connection:

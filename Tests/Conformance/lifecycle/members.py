@@ -12,6 +12,7 @@ import shutil
 from .applications import can_read
 from .catalog import ALL_UP, THREE, UPGRADED, Need, action
 from .hosts import Host
+from .source import Source
 from .world import World
 
 ONE_DOWN = Need(lambda world: world.down(), "lose-host")
@@ -39,8 +40,8 @@ def empty_data_directory(world: World, host: Host) -> None:
     shutil.rmtree(host.data)
 
 
-def create_cluster(world: World, host: Host) -> None:
-    flags = [f"--san={name}" for name in world.names]
+def create_cluster(world: World, host: Host, *more: str) -> None:
+    flags = [*(f"--san={name}" for name in world.names), *more]
     world.require(world.attempt(host, "cluster", "create", *host.flags(), *flags, "--yes"))
     world.members = [host]
     world.start(host)
@@ -51,7 +52,12 @@ def create(world: World) -> None:
     is_current = world.release == world.options.release
     if is_current and world.chooses("san"):
         world.names = ["etcd.example.test"]
-    create_cluster(world, world.new_host())
+    host, flags = world.new_host(), []
+    if is_current and world.chooses("from-etcd"):
+        world.source, world.has_source, world.role = Source(world.site), True, "following"
+        world.source.start()
+        flags = [f"--standby-of={world.source.url}", f"--address={host.address}:2379"]
+    create_cluster(world, host, *flags)
     if is_current:
         invitation(world)
 

@@ -25,6 +25,7 @@ from shims import shim
 
 from .applications import Application, Identity
 from .hosts import Host
+from .source import Source
 from .store import Store
 
 
@@ -79,6 +80,10 @@ class Model:
     images: list[tuple[Host, Path]] = field(default_factory=list)
     imaged_members: list[Host] = field(default_factory=list)  # the members at the time of the image
     days: int = 0
+
+    source: Source | None = None
+    has_source: bool = False  # whether the setting standby-of is in force
+    role: str = "primary"  # or "following" or "forwarding"
 
     data: dict[bytes, bytes] = field(default_factory=dict)  # the acknowledged writes that the cluster must have
     written: dict[bytes, bytes] = field(default_factory=dict)  # those of all timelines
