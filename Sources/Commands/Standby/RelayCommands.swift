@@ -51,7 +51,7 @@ enum RelayCommands {
             )
         }
         guard record.phase == .following else { throw record.wrongPhase }
-        if try states(in: try client.survey()).contains(where: \.verifiesCertificates),
+        if try states(in: try client.settledSurvey()).contains(where: \.verifiesCertificates),
             !record.relays
         {
             try client.confirm(certificateQuestion)

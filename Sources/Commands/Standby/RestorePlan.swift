@@ -26,14 +26,7 @@ struct RestorePlan {
     ///
     /// - Parameter etcd: the client URLs that the members are about to get; nil for those that they have.
     init(by client: StandbyClient, epoch: UInt64, etcd: [String]?) throws(CommandError) {
-        var survey: Survey
-        var poll = Poll(seconds: 10)
-        repeat {
-            survey = try client.survey()
-        } while survey.members.contains(where: {
-            $0.report?.standby?.relay?.target?.isLoginUnchecked == true
-        })
-            && poll.pause()
+        let survey = try client.settledSurvey()
         self.survey = survey
         token = "rollback-\((survey.newest?.clusterID ?? 0).idText)-\(epoch)"
         let states = try RelayCommands.states(in: survey, needsSource: etcd == nil)

@@ -13,6 +13,8 @@ struct StandbyClient {
     static let yesFlag = CommandFlag("yes", short: "y", default: "false", help: "Do not ask.")
 
     private static let pollMicroseconds: UInt32 = 25_000
+    /// Longer than a member waits before it asks for missing credentials again.
+    private static let settleSeconds: UInt64 = 10
 
     private let client: ClusterClient
     private let isConfirmed: Bool
@@ -53,6 +55,19 @@ struct StandbyClient {
 
     func survey() throws(CommandError) -> Survey {
         Survey(reports: (try client.call(.report, ClusterReport.empty) as ClusterReport).reports)
+    }
+
+    /// Gives the members a moment to fetch the source's credentials, as after a join, and to check its login.
+    func settledSurvey() throws(CommandError) -> Survey {
+        var poll = Poll(seconds: Self.settleSeconds)
+        while true {
+            let survey = try survey()
+            let reports = survey.members.compactMap { $0.report?.standby }
+            let isUnsettled =
+                Set(reports.map(\.isConfigured)).count > 1
+                || reports.contains { $0.relay?.target?.isLoginUnchecked == true }
+            guard isUnsettled, poll.pause() else { return survey }
+        }
     }
 
     func confirm(_ prompt: String) throws(CommandError) {
