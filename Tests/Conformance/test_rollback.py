@@ -209,6 +209,9 @@ def test_nobody_is_told_to_replace_the_etcd_of_an_earlier_attempt(make, tmp_path
     sides.ours.put(b"/k")
     wait_until(lambda: theirs.get(b"/k"), "the replay")
     martlet("rollback", "--cancel", sides.at)
+    # The leader's first attempt takes several seconds.
+    sides.links[0].latency = 0.5
+    threading.Timer(4, setattr, (sides.links[0], "latency", 0.001)).start()
     output = martlet("rollback", "--yes", f"--etcd=http://{sides.links[0].endpoint}", f"--output={tmp_path}/new.db",
                      sides.at).stdout
     assert "Rolled back" in output and "restore" not in output

@@ -140,10 +140,14 @@ enum RollbackCommand {
     /// The cluster may switch to an etcd that is left from an earlier attempt, so nobody must be told to replace that.
     private static func findsNoEtcd(_ client: StandbyClient) throws(CommandError) -> Bool {
         var poll = Poll(seconds: 2)
-        repeat {
-            guard try client.send().record.rollback.stage == .waiting else { return false }
-        } while poll.pause()
-        return true
+        var firstAttempt = Poll(seconds: 20)
+        while true {
+            let rollback = try client.send().record.rollback
+            guard rollback.stage == .waiting else { return false }
+            guard poll.pause() || rollback.reason.isEmpty && firstAttempt.pause() else {
+                return true
+            }
+        }
     }
 
     /// Nil without --etcd.
