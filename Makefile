@@ -126,6 +126,7 @@ help:
 	@echo '  make browser         test the status page in Chromium, with screenshots in .build/screenshots'
 	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
 	@echo '  make testbed-seeds   check that the testbed accuses no correct client in 50 seeds (FLAGS=--help)'
+	@echo '  make testbed-pairs   run the testbed on buggy and fixed releases of real etcd clients (FLAGS=--help)'
 	@echo '  make fuzz            fuzz the parsers and permission checks (SECONDS_PER_TARGET=60)'
 	@echo '  make races           run the threaded unit tests and real clusters under ThreadSanitizer'
 	@echo '  make test-arm64      on amd64, test the arm64 build under qemu-user; its parts are'
@@ -378,6 +379,10 @@ v2: build
 testbed-seeds: testbed
 	Tests/Conformance/tools.sh
 	$(PYTHON) Tests/Conformance/samples.py $(FLAGS)
+
+testbed-pairs: testbed
+	Tests/Conformance/tools.sh
+	$(PYTHON) Tests/Conformance/released/pairs.py $(FLAGS)
 
 # Rebuilds the server with coverage, which is too slow for `make test`; there, FuzzTests run fixed inputs instead.
 fuzz-build: setup
