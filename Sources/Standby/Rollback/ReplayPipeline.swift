@@ -2,8 +2,9 @@
 // Belongs here: the window, the spacing, and what each response proves. Never here: the transactions
 // (ReplayedRevision.swift), leases and rounds (RollbackSession.swift).
 //
-// etcd may reorder concurrent calls. One that arrives before its predecessor fails its condition, and so do those after
-// it; each is then sent again. No revision ever has two open calls.
+// etcd may reorder concurrent calls. A call therefore offers its own revision or one of those just before it, and etcd
+// executes the one that is next, if any. A call that is earlier than that allows has no effect, and neither have those
+// after it; each is then sent again. A revision counts only once a response has shown its execution.
 
 internal import Calls
 internal import Etcd
@@ -12,11 +13,20 @@ internal import Member
 struct ReplayPipeline {
     private struct Call {
         let number: UInt64
-        let revision: Int64
+        /// The revisions that it offers.
+        let revisions: ClosedRange<Int64>
         let byteCount: Int
         let sent: Tick
-        /// Whether etcd had confirmed the preceding revision, so that the call cannot be early.
+        /// Whether no other call was open, and none offers its revision, so that it can be neither early nor late.
         let isDue: Bool
+    }
+
+    private struct Sent {
+        let transaction: TxnRequest
+        let effect: Compare
+        /// Nil if no other call may offer it, because it has too many operations or its own call is due.
+        let byteCount: Int?
+        var isExecuted = false
     }
 
     private static let callsAtFirst = 4
@@ -25,6 +35,10 @@ struct ReplayPipeline {
     /// The window shrinks at this much more than the best latency, because lease renewals wait behind it.
     private static let queueMillisecondsMax: UInt64 = 100
     private static let gapMicrosecondsMax: UInt64 = 1000
+    /// The limits of a call that offers several revisions; each also takes two levels of `--max-txn-ops`.
+    private static let sparesMax: Int64 = 12
+    private static let offerBytesMax = 8 << 10
+    private static let offerOperationsMax = 32
 
     private let source: SourceClient
     /// The last revision that etcd has confirmed.
@@ -33,8 +47,10 @@ struct ReplayPipeline {
     private(set) var next: Int64
     /// Oldest first.
     private var open: [Call] = []
-    /// The effects of the revisions after `position` that were sent; never iterated.
-    private var effects: [Int64: Compare] = [:]
+    /// The revisions after `position` that were sent; never iterated.
+    private var unconfirmed: [Int64: Sent] = [:]
+    /// How many earlier revisions a call offers, which is none until etcd has reordered calls.
+    private var spares: Int64 = 0
     private var window = callsAtFirst
     private var bestMilliseconds = UInt64.max
     /// The pause between two calls, which grows while etcd reorders them.
@@ -53,19 +69,50 @@ struct ReplayPipeline {
     /// Whether `next` may be sent now.
     var admitsNext: Bool {
         open.count < window && open.reduce(0) { $0 + $1.byteCount } < Self.bytesMax
-            && !open.contains { $0.revision == next }
+            && next - position <= 2 * Self.callsMax
+            && !open.contains { $0.revisions.upperBound == next }
     }
 
-    /// Sends `next`; the creation of every key that it deletes must have been confirmed.
+    /// Sends `next`; the creation of every key that it deletes must have been drained.
     mutating func send(_ changes: ReplayedRevision) {
-        let request = changes.transaction(after: effects[next - 1]).encoded()
-        effects[next] = changes.effect
+        let transaction = changes.transaction(after: unconfirmed[next - 1]?.effect)
+        let isShared = !open.isEmpty && changes.count <= Self.offerOperationsMax
+        unconfirmed[next] = Sent(
+            transaction: transaction, effect: changes.effect,
+            byteCount: isShared ? transaction.encoded().count : nil,
+            isExecuted: unconfirmed[next]?.isExecuted ?? false)
+        let revisions = firstOffered...next
+        let request = offer(revisions).encoded()
         if !open.isEmpty, gapMicroseconds > 0 { host.sleep(microseconds: gapMicroseconds) }
         open.append(
             Call(
-                number: source.begin(.txn, request), revision: next, byteCount: request.count,
-                sent: host.now, isDue: next == position + 1))
+                number: source.begin(.txn, request), revisions: revisions, byteCount: request.count,
+                sent: host.now, isDue: open.isEmpty))
         next += 1
+    }
+
+    /// The oldest revision that fits into the call for `next`.
+    private var firstOffered: Int64 {
+        var first = next
+        var total = unconfirmed[next]?.byteCount ?? Self.offerBytesMax
+        while next - first < spares, let byteCount = unconfirmed[first - 1]?.byteCount,
+            total + byteCount <= Self.offerBytesMax
+        {
+            total += byteCount
+            first -= 1
+        }
+        return first
+    }
+
+    /// A transaction for the oldest revision, whose failure branch offers the others.
+    private func offer(_ revisions: ClosedRange<Int64>) -> TxnRequest {
+        var offer: TxnRequest?
+        for revision in revisions.reversed() {
+            var transaction = unconfirmed[revision]?.transaction ?? .empty
+            if let offer { transaction.failure = [.txn(offer)] }
+            offer = transaction
+        }
+        return offer ?? .empty
     }
 
     /// Records that etcd has executed a revision, and checks the number that it has given it.
@@ -73,9 +120,10 @@ struct ReplayPipeline {
         guard header.revision == revision else {
             throw source.mismatch("has made revision \(header.revision) of revision \(revision)")
         }
-        while position < revision {
+        unconfirmed[revision]?.isExecuted = true
+        while position + 1 == revision || unconfirmed[position + 1]?.isExecuted == true {
             position += 1
-            effects[position] = nil
+            unconfirmed[position] = nil
         }
         next = max(next, position + 1)
     }
@@ -85,40 +133,53 @@ struct ReplayPipeline {
         while let call = open.first, source.hasOutcome(of: call.number) { try takeOldest() }
     }
 
-    /// Waits until no call for that revision or an earlier one is open.
+    /// Waits until no open call offers that revision or an earlier one; any of those that etcd lacks becomes the next.
     mutating func drain(through revision: Int64) throws(StandbyFailure) {
-        while open.contains(where: { $0.revision <= revision }) { try takeOldest() }
+        while open.contains(where: { $0.revisions.lowerBound <= revision }) { try takeOldest() }
+        if position < revision { next = position + 1 }
     }
 
     /// Waits for the response to the oldest call.
     mutating func takeOldest() throws(StandbyFailure) {
         let call = open.removeFirst()
+        // Each call that came too late has left one of the last revisions without a call.
+        defer { if open.isEmpty { next = position + 1 } }
         let outcome = try source.finish(call.number)
         if case .failure(let status) = outcome, status.asksForLogin {
             // This logs in again, unless another call has done so already.
-            if rewind(to: call) { _ = try source.header() }
+            if rewind(after: call) { _ = try source.header() }
             return
         }
         let response: ReceivedTxnResponse = try outcome.decoded()
-        if response.succeeded {
-            try confirm(call.revision, by: response.header)
+        if let depth = Self.depthOfSuccess(in: response) {
+            try confirm(call.revisions.lowerBound + depth, by: response.header)
             return adapt(toLatency: host.now.since(call.sent))
         }
         // Only a comparison of all keys tells a call that a proxy has repeated from a client's write.
-        guard !call.isDue, response.header.revision < call.revision - 1 else {
-            throw .failed("it does not have the keys from before revision \(call.revision)")
+        let needed = response.header.revision + 1
+        guard !call.isDue, !call.revisions.contains(needed) else {
+            throw .failed(
+                "it does not have the keys from before revision \(call.revisions.upperBound)")
         }
-        if rewind(to: call) {
+        if needed < call.revisions.lowerBound, rewind(after: call) {
             // All calls after an early one are wasted.
             window = max(min(window, Self.callsAtFirst), window * 3 / 4)
             gapMicroseconds = min(gapMicroseconds * 5 / 4 + 50, Self.gapMicrosecondsMax)
+            spares = Self.sparesMax
         }
     }
 
-    /// Makes a call without effect the next one; returns false if an earlier one is to be sent again anyway.
-    private mutating func rewind(to call: Call) -> Bool {
-        guard call.revision < next else { return false }
-        next = max(call.revision, position + 1)
+    /// How many offers etcd has passed over before the one that it executed; nil if it executed none.
+    private static func depthOfSuccess(in response: ReceivedTxnResponse) -> Int64? {
+        if response.succeeded { return 0 }
+        guard case .txn(let inner)? = response.responses.first else { return nil }
+        return depthOfSuccess(in: inner).map { $0 + 1 }
+    }
+
+    /// Continues after the last confirmed revision; returns false if an earlier call has caused that already.
+    private mutating func rewind(after call: Call) -> Bool {
+        guard call.revisions.upperBound < next else { return false }
+        next = position + 1
         return true
     }
 
@@ -127,6 +188,8 @@ struct ReplayPipeline {
         bestMilliseconds = window == 1 ? milliseconds : min(bestMilliseconds, milliseconds)
         let isQueued = milliseconds - bestMilliseconds > Self.queueMillisecondsMax
         window = isQueued ? max(1, window - 1) : min(window + 1, Self.callsMax)
+        // The spare revisions cost bandwidth.
+        if isQueued { spares = max(0, spares - 1) }
         gapMicroseconds = gapMicroseconds * 127 / 128
     }
 }
