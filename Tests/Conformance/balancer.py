@@ -8,7 +8,10 @@ import socketserver
 import threading
 import time
 from collections import deque
+from concurrent.futures import ProcessPoolExecutor
 from contextlib import suppress
+from functools import cache
+from multiprocessing import get_context
 
 from server import HOST
 
@@ -55,3 +58,28 @@ class Balancer(socketserver.ThreadingTCPServer):
     def server_close(self):
         self.shutdown()
         super().server_close()
+
+
+@cache
+def _only_balancer(latency):
+    return Balancer(None, latency=latency)
+
+
+def _point_at(latency, port):
+    _only_balancer(latency).point_at(port)
+    return _only_balancer(latency).endpoint
+
+
+class DistantBalancer(ProcessPoolExecutor):
+    """A balancer with latency, in a process of its own.
+
+    In a busy test's process it would wait for the interpreter's lock, which adds latency and forwards in bursts.
+    """
+
+    def __init__(self, latency):
+        super().__init__(1, get_context("spawn"))
+        self.latency = latency
+        self.point_at(None)
+
+    def point_at(self, port):
+        self.endpoint = self.submit(_point_at, self.latency, port).result()

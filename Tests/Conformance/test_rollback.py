@@ -17,7 +17,7 @@ import grpc
 import pytest
 
 from auth import ROOT_PASSWORD, Auth, guarded
-from balancer import Balancer
+from balancer import Balancer, DistantBalancer
 from client import Client, op_delete, op_put
 from cluster import OPTIONS, wait_until
 from migration import etcdctl, etcdutl, events, everything, fill, leases, martlet, refused, tool
@@ -35,7 +35,8 @@ class Sides:
     def __init__(self, stack, folder, count=1, bytes_per_second=0, latency=0):
         self.stack, self.snapshot = stack, folder / "back.db"
         self.etcds = [stack.enter_context(Server(executable=tool("etcd-3.5"), start=False)) for _ in range(count)]
-        self.links = [stack.enter_context(Balancer(None, bytes_per_second, latency)) for _ in self.etcds]
+        self.links = [stack.enter_context(DistantBalancer(latency) if latency else Balancer(None, bytes_per_second))
+                      for _ in self.etcds]
         self.server = stack.enter_context(Server(["--max-txn-ops=5000"]))
         self.server.flags.append("--martlet-standby-of=" + ",".join(link.endpoint for link in self.links))
         self.server.restart()
