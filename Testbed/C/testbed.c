@@ -29,12 +29,14 @@ static void prepare_child(int input, int output) {
   for (int descriptor = 3; descriptor < descriptors_max; descriptor++) fcntl(descriptor, F_SETFD, FD_CLOEXEC);
 }
 
-int testbed_start(char *const *arguments, char *const *environment, int input, int output, bool detached, bool bound) {
+int testbed_start(char *const *arguments, char *const *environment, int input, int output, bool detached, bool bound,
+                  bool adopts) {
   int errors[2], failure = 0;
   if (pipe2(errors, O_CLOEXEC) != 0) return -1;
   const pid_t parent = getpid(), child = fork();
   if (child == 0) {
     if (detached) setsid();
+    if (adopts) testbed_adopt_orphans();
     if (bound && (prctl(PR_SET_PDEATHSIG, (unsigned long)SIGKILL) != 0 || getppid() != parent)) _exit(127);
     prepare_child(input, output);
     execvpe(arguments[0], arguments, environment);
@@ -52,6 +54,11 @@ int testbed_start(char *const *arguments, char *const *environment, int input, i
 }
 
 void testbed_adopt_orphans(void) { prctl(PR_SET_CHILD_SUBREAPER, 1UL); }
+
+int testbed_exited_child(void) {
+  siginfo_t info = {0};
+  return waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 ? info.si_pid : 0;
+}
 
 // Reading /proc/net/tcp instead would take tens of milliseconds for each connection.
 unsigned long testbed_socket_inode(unsigned short source, unsigned short destination) {

@@ -9,26 +9,33 @@ final class Client {
     let pid: pid_t
     let command: String
     let lane: Int
+    /// Nil without `--copies`.
+    let copy: Copy?
     let firstSeen = Moment.now
+    /// The members to which it has connected.
+    var memberIndexes: Set<Int> = []
 
-    init(pid: pid_t, command: String, lane: Int) {
+    init(pid: pid_t, command: String, lane: Int, copy: Copy? = nil) {
+        self.copy = copy
         self.pid = pid
         self.command = command
         self.lane = lane
     }
 
-    var name: String { pid == 0 ? command : "\(command)[\(pid)]" }
+    var name: String {
+        (pid == 0 ? command : "\(command)[\(pid)]") + (copy.map { " of \($0.name)" } ?? "")
+    }
     var isAlive: Bool { pid == 0 || ProcessEntry(pid) != nil }
 
     /// Whether this is `other`, or a running descendant of it.
     func descends(from other: Client) -> Bool {
-        sequence(first: pid) { ProcessEntry($0)?.parent }.prefix { $0 != 0 }.contains(other.pid)
+        ProcessTable.lineage(of: pid).contains(other.pid)
     }
 
     /// Whether this process may continue what `other` did at `time`, as each `curl` of a shell script does.
     ///
     /// Only processes that run side by side are independent.
     func mayContinue(_ other: Client, from time: Moment) -> Bool {
-        self === other || pid == 0 || firstSeen > time || !other.isAlive
+        copy === other.copy && (self === other || pid == 0 || firstSeen > time || !other.isAlive)
     }
 }

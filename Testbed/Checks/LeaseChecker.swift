@@ -11,7 +11,7 @@ final class LeaseChecker: Checker {
     private static let inFlight = UInt64.seconds(1)
     private static let deadUsesMax = 3
     /// The checker waits a full TTL for a renewal only if the TTL is at most this many grace periods.
-    private static let gracePeriodsMax: UInt64 = 4
+    static let gracePeriodsMax: UInt64 = 4
     /// Keys that are attached later than this after the grant may be temporary.
     private static let registrationTime = UInt64.seconds(2)
 
@@ -34,6 +34,9 @@ final class LeaseChecker: Checker {
         let live = leases.filter { !$0.hasEnded && !$0.isPastTTL }
         return live.contains { $0.isKeptAlive } ? live.filter { $0.isKeptAlive } : live.suffix(1)
     }
+
+    /// The leases whose renewals a fault has disrupted, and that have not been renewed since.
+    var interrupted: [Lease] { leases.filter { $0.interruption?.isDirect == true && !$0.hasEnded } }
 
     var expectations: [Expectation] { leases.compactMap { expectation(of: $0) } }
 
@@ -139,7 +142,8 @@ final class LeaseChecker: Checker {
 
     /// Expects no more renewals of a lease that the program has given up in an orderly way.
     private func retire(_ lease: Lease) {
-        if lease.hasEnded, lease.isKeptAlive, lease.isRenewing || lease.interruption != nil {
+        if lease.notifiedAt != nil, lease.isKeptAlive, lease.isRenewing || lease.interruption != nil
+        {
             journal.pass(.deadLeaseUsed)
         } else if lease.interruption?.isDirect == true {
             journal.pass(.renewalStopped)
@@ -258,6 +262,12 @@ final class LeaseChecker: Checker {
     /// Decides a lease's overdue expectation, and returns whether the lease can be forgotten.
     private func isFinished(_ lease: Lease) -> Bool {
         guard let since = lease.notifiedAt ?? lease.interruption?.time else {
+            if isAbandoned(lease) {
+                let end = "It never renewed it, so its keys disappeared while the process ran."
+                journal.report(
+                    .renewalStopped, in: lease.connection.client, lease.history + [end],
+                    isSuspicion: true)
+            }
             return lease.renewed.age > lease.ttl + Self.gracePeriodsMax * journal.grace
         }
         guard journal.isOverdue(since: since) else { return false }
@@ -284,6 +294,15 @@ final class LeaseChecker: Checker {
                 isSuspicion: hasMovedOn(from: lease) || lease.renewalCount == 1)
         }
         return true
+    }
+
+    /// Whether a lease with keys has expired, in a test that cannot pass without the renewal that has never come.
+    private func isAbandoned(_ lease: Lease) -> Bool {
+        lease.renewed.age > lease.ttl + Self.inFlight && !lease.hasEnded
+            && !(lease.keys.isEmpty && lease.lockKeys.isEmpty)
+            && journal.test.faults.contains {
+                $0.isRequired && $0.event == .keepalive && $0.eventsSeen == 0 && $0.count > 0
+            } && lease.connection.client.isAlive
     }
 
     /// Whether the program has since begun other work under a new lease, so the lost keys may have marked a job.

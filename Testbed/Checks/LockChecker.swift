@@ -184,6 +184,10 @@ final class LockChecker: Checker {
             givenUp = (lock, .now)
         }
         let released = locks.filter { isReleased($0.name) }
+        // A candidate that loses its place in the queue has no write to fence, if it gives up instead of leading.
+        if journal.cause?.kind == .rival, released.contains(where: { $0.loss != nil }) {
+            journal.pass(.writeWithoutLock)
+        }
         locks.removeAll { lock in released.contains { $0 === lock || $0.replaces(lock) } }
     }
 

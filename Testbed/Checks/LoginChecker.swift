@@ -28,8 +28,6 @@ final class LoginChecker: Checker {
         switch observation {
         case .response(let call, _) where call.method == .authenticate:
             lastLogin = .now
-            // A program that logs in for each request is never refused.
-            if pending == nil, journal.cause?.kind == .token { journal.pass(.noNewLogin) }
         case .response(let call, let message) where call.method == .watch:
             let response = ReceivedWatchResponse(valid: message) ?? .empty
             // etcd's protocol gives a refused watch no status code, only this text.

@@ -32,8 +32,14 @@ final class Program {
     let updates: UpdateChecker
     let logins: LoginChecker
     let progress: ProgressChecker
-    private let checkers: [any Checker]
+    let storms: StormChecker
+    let leaders: LeaderChecker
+    let followed: FollowedKeys
+    /// By the number of the copy, or 0.
+    private(set) var views: [Int: ViewChecker] = [:]
+    private var checkers: [any Checker]
     private let journal: Journal
+    private var lastClient: Client?
 
     init(_ journal: Journal) {
         self.journal = journal
@@ -44,13 +50,35 @@ final class Program {
         updates = UpdateChecker(journal, watches)
         logins = LoginChecker(journal)
         progress = ProgressChecker(journal)
-        checkers = [watches, leases, locks, retries, updates, logins, progress]
+        storms = StormChecker(journal)
+        leaders = LeaderChecker(journal)
+        followed = FollowedKeys(journal)
+        checkers = [
+            watches, leases, locks, retries, updates, logins, progress, storms, leaders, followed,
+        ]
+    }
+
+    /// The checker of a copy's view, or of the only one; from now on, faults make changes that views can show.
+    func view(of copy: Copy?) -> ViewChecker {
+        if let view = views[copy?.number ?? 0] { return view }
+        let view = ViewChecker(journal, followed) { [unowned self] in
+            copy?.client ?? Client(pid: 0, command: "the program", lane: lastClient?.lane ?? -1)
+        }
+        views[copy?.number ?? 0] = view
+        checkers.append(view)
+        return view
+    }
+
+    /// Drops what is known of leases, locks and writes, since a copy that a fault stops cannot keep them up.
+    func excuseCopies() {
+        for checker: any Checker in [leases, locks, retries, updates, progress] { checker.forget() }
     }
 
     /// Whether no checker is still waiting for the program to act.
     var isSettled: Bool { checkers.allSatisfy { $0.expectations.isEmpty } }
 
     func observe(_ observation: Observation) {
+        lastClient = observation.call.client
         for checker in checkers { checker.observe(observation) }
         guard case .response(let call, let message) = observation,
             let execution = Execution(call, response: message)

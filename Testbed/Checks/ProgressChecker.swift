@@ -24,9 +24,14 @@ final class ProgressChecker: Checker {
     /// A program with watches or leases may have no reason to read or write.
     private var isAwaited: Bool { interruption?.isAwaited == true && journal.test.features.isEmpty }
 
+    /// Whether no request has succeeded since the latest fault began.
+    var isStalled: Bool { isAwaited && !faults.isEmpty }
+
     /// Expects another request, unless the program has asked for the fault, and may be waiting for its end.
+    ///
+    /// A program that stops after `token` breaks `no-new-login` instead.
     func interrupt(by fault: Fault) {
-        interruption = (.now, !fault.isRequested)
+        interruption = (.now, !fault.isRequested && fault.kind != .token)
         faults.append(fault)
     }
 

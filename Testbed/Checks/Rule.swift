@@ -18,6 +18,12 @@ enum Rule: String, CaseIterable {
     case noProgress = "no-progress"
     case noNewLogin = "no-new-login"
     case clientExited = "client-exited"
+    case noFailover = "no-failover"
+    case retryStorm = "retry-storm"
+    case staleView = "stale-view"
+    case viewRegressed = "view-regressed"
+    case twoLeaders = "two-leaders"
+    case noLeader = "no-leader"
 
     /// A built-in scenario that exercises the rule.
     var scenario: String? {
@@ -35,6 +41,11 @@ enum Rule: String, CaseIterable {
         case .noProgress: "quorum"
         case .noNewLogin: "token"
         case .clientExited: nil
+        case .noFailover: "failover"
+        case .retryStorm: "outage"
+        case .staleView: "busy, with --view"
+        case .viewRegressed: "stale, with --view"
+        case .twoLeaders, .noLeader: "leaders, with --copies and --leads"
         }
     }
 
@@ -59,6 +70,14 @@ enum Rule: String, CaseIterable {
         case .noProgress: "The program runs, but its work has stopped."
         case .noNewLogin: "Every request fails until the client restarts."
         case .clientExited: "The program runs, but the work of that process has stopped."
+        case .noFailover:
+            "The failure of one member stops the program, although the cluster serves."
+        case .retryStorm: "Many such clients overload a cluster that is trying to recover."
+        case .staleView: "The program acts on data that the store no longer has."
+        case .viewRegressed:
+            "The program undoes a change, or takes a former leader for the present one."
+        case .twoLeaders: "Two copies act at once, and can overwrite each other's work."
+        case .noLeader: "The service stays down, although a copy could take over."
         }
     }
 
@@ -92,6 +111,16 @@ enum Rule: String, CaseIterable {
             "Retry after an error. If the program sends requests only rarely, raise --grace."
         case .noNewLogin: "On Unauthenticated, log in again and repeat the request."
         case .clientExited: "Handle the error in that process, or restart the process."
+        case .noFailover: "After an error or a timeout, try the next endpoint."
+        case .retryStorm: "Pause after each failure, and lengthen the pause (exponential backoff)."
+        case .staleView:
+            "Apply every event of each response, and replace all keys with the result of each new list."
+        case .viewRegressed:
+            "Read linearizably, or discard a response whose revision is below the last one received."
+        case .twoLeaders:
+            "Stop leading once the TTL has passed since the last successful renewal was sent."
+        case .noLeader:
+            "Attach the leader's key to a lease, and campaign again whenever that key disappears."
         }
     }
 }

@@ -28,6 +28,10 @@ extension WatchChecker {
             }
     }
 
+    func hasMetCompaction(_ change: Change) -> Bool {
+        lineage(change).contains { $0.end?.cause == .compacted }
+    }
+
     /// Whether a watch starts above every revision seen since a restore, which a lagging member cannot explain.
     private func waitsForLostRevision(_ watch: Watch) -> Bool {
         guard isAfterRestore, watch.end == nil, watch.startsInFuture else { return false }
@@ -76,6 +80,10 @@ extension WatchChecker {
             } else {
                 report(.watchGap, [next.text, unread])
             }
+        } else if !isLearned(change), last.end?.cause == .compacted {
+            journal.reportOmission(
+                .noListAfterCompaction, in: last.call.client, begin + [last.text, unread],
+                isSuspicion: journal.test.isLock(last.bounds))
         } else if waitsForLostRevision(last) {
             let end =
                 "It read the key, but kept that watch, although the cluster was at revision \(last.headerRevision)."

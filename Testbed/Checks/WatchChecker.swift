@@ -161,6 +161,9 @@ final class WatchChecker: Checker {
         )
     }
 
+    /// Stops following the changes that the program has learned of, whatever becomes of its next watch.
+    func dropLearnedChanges() { changes.removeAll(where: isLearned) }
+
     // MARK: observing
 
     func observe(_ observation: Observation) {
@@ -258,10 +261,10 @@ final class WatchChecker: Checker {
         early = early.filter { $0.value.time.age < journal.grace }
         changes = changes.filter { change in
             if hasRecovered(from: change) {
-                let rules: [Rule] = change.watch.isBroken ? [.watchNotResumed, .watchGap] : []
-                for rule in rules + [Self.rule(testedBy: change)] {
-                    journal.pass(rule, under: change.fault)
-                }
+                var rules: [Rule] = change.watch.isBroken ? [.watchNotResumed, .watchGap] : []
+                if change.fault?.kind != .compact { rules.append(Self.rule(testedBy: change)) }
+                if hasMetCompaction(change) { rules.append(.noListAfterCompaction) }
+                for rule in rules { journal.pass(rule, under: change.fault) }
                 return false
             }
             guard journal.isOverdue(since: change.time) else { return true }

@@ -11,14 +11,14 @@ final class Administrator {
     static let user = "testbed"
     static let password = "testbed"
     /// The value of the keys that the testbed creates.
-    private static let value: Bytes = "testbed"
+    static let value: Bytes = "testbed"
     private static let touchAttemptsMax = 1000
 
     private let members: [Member]
     private var hasAuthentication = false
     private var token = ""
-    /// The keys that the testbed has created.
-    private(set) var created: Set<Bytes> = []
+    /// The keys that the testbed has created, with their values.
+    private(set) var created: [Bytes: Bytes] = [:]
 
     init(_ members: [Member]) { self.members = members }
 
@@ -37,20 +37,99 @@ final class Administrator {
         return StatusResponse(valid: bytes)?.leader == 0
     }
 
+    /// Begins a new term, by moving the leadership to another available member.
+    func beginTerm() async throws {
+        let isMoved = try await wait(atMost: .seconds(60)) {
+            var statuses: [(member: Member, status: StatusResponse)] = []
+            for member in members where member.isAvailable {
+                if case .success(let bytes) = await send(.status, StatusRequest.empty, to: member),
+                    let status = StatusResponse(valid: bytes)
+                {
+                    statuses.append((member, status))
+                }
+            }
+            guard let leader = statuses.first(where: { $1.leader == $1.header.memberID })?.member,
+                let target = statuses.first(where: { $0.member !== leader })?.status.header
+                    .memberID,
+                case .success = await send(
+                    .moveLeader, MoveLeaderRequest.with { $0.targetID = target }, to: leader)
+            else { return false }
+            return true
+        }
+        guard isMoved else { throw TestbedError("the cluster does not move its leadership") }
+    }
+
+    // MARK: the whole store
+
+    /// All keys, or only their number and the revision; nil if no member serves.
+    func listAll(countOnly: Bool) async -> ReceivedRangeResponse? {
+        let request = RangeRequest.with {
+            $0.key = [0]
+            $0.rangeEnd = [0]
+            $0.countOnly = countOnly
+        }
+        guard let member = members.first(where: \.isAvailable),
+            case .success(let bytes) = await send(.range, request, to: member)
+        else { return nil }
+        return ReceivedRangeResponse(valid: bytes)
+    }
+
+    /// The events of all keys, at least up to a revision; nil if they are compacted, or the member fails.
+    func events(after first: Int64, through last: Int64) async -> [ReceivedEvent]? {
+        guard first < last else { return [] }
+        guard let port = members.first(where: \.isAvailable)?.innerClientPort.number else {
+            return nil
+        }
+        let watch = WatchCreateRequest.with {
+            $0.key = [0]
+            $0.rangeEnd = [0]
+            $0.startRevision = first + 1
+        }
+        let request = WatchRequest.create(watch).encoded()
+        let messages: [[UInt8]]? = await onThread { [token] in
+            do {
+                let client = try GRPCClient(to: ClientTarget(host: "127.0.0.1", port: port))
+                try client.begin(
+                    Method.watch.path, request, token: token, timeoutMilliseconds: 2000)
+                var messages: [[UInt8]] = []
+                while let message = try client.next() {
+                    let response = try ReceivedWatchResponse(decoding: message)
+                    guard !response.canceled else { break }
+                    messages.append(message)
+                    if response.events.last?.kv.modRevision ?? 0 >= last { return messages }
+                }
+                return nil
+            } catch {
+                return nil
+            }
+        }
+        return messages?.flatMap { ReceivedWatchResponse(valid: $0)?.events ?? [] }
+    }
+
     // MARK: keys and leases
+
+    /// Executes transactions in quick succession, and returns the last revision; a retry repeats all of them.
+    func commit(_ transactions: [[RequestOp]]) async throws -> Int64 {
+        let messages = transactions.map { operations in
+            TxnRequest.with { $0.success = operations }.encoded()
+        }
+        return try await (call(.txn, messages: messages) as ReceivedTxnResponse).revision
+    }
 
     /// Changes a key in a range, and returns the key and the revision.
     ///
     /// This rewrites the range's last key, which a list with a limit would miss, keeping its value and lease so that
     /// the program's data stays valid. If the range is empty, a key is created.
-    func touch(_ bounds: KeyBounds) async throws -> (key: Bytes, revision: Int64) {
+    func touch(_ bounds: KeyBounds, value: (Bytes) async throws -> Bytes) async throws -> (
+        key: Bytes, revision: Int64
+    ) {
         for _ in 1...Self.touchAttemptsMax {
             if let key = try await lastKey(in: bounds) {
                 if let revision = try await rewrite(key) { return (key, revision) }
             } else {
                 let named = Bytes(bounds.start.array + "testbed".utf8)
                 let key = bounds.contains(named) ? named : bounds.start
-                if let revision = try await create(key) { return (key, revision) }
+                if let revision = try await create(key, value(key)) { return (key, revision) }
             }
         }
         throw TestbedError(
@@ -80,12 +159,12 @@ final class Administrator {
     }
 
     /// Creates a key until `deleteCreatedKeys` is called, and returns the revision; nil if the key exists.
-    func create(_ key: Bytes) async throws -> Int64? {
-        defer { created.insert(key) }
+    func create(_ key: Bytes, _ value: Bytes = Administrator.value) async throws -> Int64? {
+        defer { created[key] = value }
         return try await put(
             .with {
                 $0.key = key
-                $0.value = Self.value
+                $0.value = value
             }, ifExists: false)
     }
 
@@ -106,11 +185,11 @@ final class Administrator {
 
     /// Deletes the keys that the testbed has created, unless the program has written them since.
     func deleteCreatedKeys() async throws {
-        while let key = created.popFirst() {
+        while let (key, value) = created.popFirst() {
             let isOwn = Compare.with {
                 $0.key = key
                 $0.target = .value
-                $0.operand = .value(Self.value)
+                $0.operand = .value(value)
             }
             let delete = DeleteRangeRequest.with { $0.key = key }
             try await call(
@@ -204,15 +283,21 @@ final class Administrator {
         }
     }
 
-    /// Tries the available members in turn, until one succeeds or returns an error that is not transient.
     private func call<Response: ReceivedResponse>(_ method: Method, _ request: some WireMessage)
+        async throws -> Response
+    {
+        try await call(method, messages: [request.encoded()])
+    }
+
+    /// Tries the available members in turn, until one succeeds or returns an error that is not transient.
+    private func call<Response: ReceivedResponse>(_ method: Method, messages: [[UInt8]])
         async throws -> Response
     {
         let transient: [GRPCCode] = [.unavailable, .deadlineExceeded, .unknown, .cancelled]
         let began = Moment.now
         while true {
             for member in members where member.isAvailable {
-                switch await send(method, request, to: member) {
+                switch await send(method, messages: messages, to: member) {
                 case .success(let bytes): return try Response(decoding: bytes)
                 case .failure(.refused(let status)) where !transient.contains(status.code):
                     throw ClientError.refused(status)
@@ -226,12 +311,18 @@ final class Administrator {
         }
     }
 
-    /// Sends a request; after an authentication error, logs in and retries once.
     private func send(_ method: Method, _ request: some WireMessage, to member: Member) async
         -> Result<[UInt8], ClientError>
     {
+        await send(method, messages: [request.encoded()], to: member)
+    }
+
+    /// Sends requests in turn, and returns the last response; after an authentication error, logs in and retries once.
+    private func send(_ method: Method, messages: [[UInt8]], to member: Member) async
+        -> Result<[UInt8], ClientError>
+    {
         let port = member.innerClientPort.number
-        let result = await Self.exchange(method, request.encoded(), port: port, token: token)
+        let result = await Self.exchange(method, messages, port: port, token: token)
         guard hasAuthentication, case .failure(.refused(let status)) = result,
             [.unauthenticated, .invalidArgument].contains(status.code)
         else { return result }
@@ -239,20 +330,24 @@ final class Administrator {
             $0.name = "root"
             $0.password = Self.password
         }
-        let response = await Self.exchange(.authenticate, login.encoded(), port: port, token: "")
+        let response = await Self.exchange(.authenticate, [login.encoded()], port: port, token: "")
         guard case .success(let bytes) = response else { return response }
         token = ReceivedAuthenticateResponse(valid: bytes)?.token ?? ""
-        return await Self.exchange(method, request.encoded(), port: port, token: token)
+        return await Self.exchange(method, messages, port: port, token: token)
     }
 
-    private static func exchange(_ method: Method, _ message: [UInt8], port: Int, token: String)
+    private static func exchange(_ method: Method, _ messages: [[UInt8]], port: Int, token: String)
         async -> Result<[UInt8], ClientError>
     {
         await onThread {
             do throws(ClientError) {
                 let client = try GRPCClient(to: ClientTarget(host: "127.0.0.1", port: port))
-                try client.begin(method.path, message, token: token, timeoutMilliseconds: 1000)
-                return .success(try client.next() ?? [])
+                var response: [UInt8] = []
+                for message in messages {
+                    try client.begin(method.path, message, token: token, timeoutMilliseconds: 1000)
+                    while let next = try client.next() { response = next }
+                }
+                return .success(response)
             } catch {
                 return .failure(error)
             }

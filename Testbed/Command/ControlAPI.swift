@@ -2,6 +2,7 @@
 // Belongs here: its routes. Never here: the syntax of a fault (Scenario.swift).
 // Source: Documentation/clients/TestSuites.md, "HTTP API".
 
+import Etcd
 import Formatting
 import NIOCore
 import NIOHTTP1
@@ -16,6 +17,8 @@ final class ControlAPI {
     private let injector: Injector
     private let hasAuthentication: Bool
     private let report: () -> Report
+    /// When the test last said whether each copy leads, by its number; it has looked again since.
+    private var lastAnswers: [Int: Moment] = [:]
 
     var url: String { port.url }
 
@@ -41,7 +44,9 @@ final class ControlAPI {
                     method = head.method.rawValue
                     path = head.uri
                 case .body(let bytes):
-                    if body.count <= Self.bodyBytesMax { body += bytes.readableBytesView }
+                    let limit =
+                        path.hasPrefix("/view") ? UserCommand.outputBytesMax : Self.bodyBytesMax
+                    if body.count <= limit { body += bytes.readableBytesView }
                 case .end:
                     let (status, json) = await respond(to: method, path, body)
                     let head = [
@@ -66,6 +71,9 @@ final class ControlAPI {
                 let fault = injector.faults[id - 1]
                 if method == "GET" { try await awaitEnd(of: fault) } else { try remove(fault) }
                 return ("200 OK", report().json(of: fault))
+            case ("POST", "view", 1...2), ("POST", "leads", 2):
+                try await tell(parts[0], of: parts.dropFirst().first, body)
+                return ("200 OK", "{}")
             case ("GET", "report", 1): return ("200 OK", report().json)
             case ("POST", "verdict", 1): return ("200 OK", try await verdict(body))
             case ("POST", "forget", 1):
@@ -77,8 +85,31 @@ final class ControlAPI {
             return ("400 Bad Request", "{\"error\":\(JSONText.quoted("\(error)"))}")
         }
         let routes =
-            "use POST /faults, GET or DELETE /faults/ID, POST /verdict, GET /report or POST /forget"
+            "use POST /faults, GET or DELETE /faults/ID, POST /verdict, GET /report, POST /forget, "
+            + "POST /view or POST /leads/COPY"
         return ("404 Not Found", "{\"error\":\"\(routes)\"}")
+    }
+
+    /// Takes a view, or whether a copy leads, from a test that runs the program itself.
+    private func tell(_ route: Substring, of number: Substring?, _ body: [UInt8]) async throws {
+        let copy = injector.proxy.copies.first { "\($0.number)" == number }
+        guard copy != nil || number == nil else {
+            throw TestbedError("there is no such copy: they are counted from 1 to --copies")
+        }
+        guard route == "leads", let copy else {
+            guard body.count <= UserCommand.outputBytesMax else {
+                throw TestbedError("the view has more than \(UserCommand.outputBytesMax >> 20) MiB")
+            }
+            guard !body.elementsEqual("null".utf8) else {
+                return injector.program.view(of: copy).missed(because: "the program had no view")
+            }
+            return try await injector.judge(view: body, of: copy)
+        }
+        guard let json = ViewText.json(body), case .boolean(let leads) = json else {
+            throw TestbedError("the body must be true or false")
+        }
+        let asked = lastAnswers.updateValue(.now, forKey: copy.number) ?? .now
+        injector.program.leaders.record(copy, leads: leads, asked: asked)
     }
 
     private func awaitEnd(of fault: Fault) async throws {
@@ -112,6 +143,7 @@ final class ControlAPI {
         for fault in test.faults { injector.end(fault) }
         if test === injector.journal.test { injector.endTest() }
         try await injector.cluster.admin.deleteCreatedKeys()
+        try await injector.deleteTestKeys()
         return report().only(test).json
     }
 

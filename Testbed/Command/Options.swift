@@ -9,14 +9,14 @@ import SimulationShared
 struct Options {
     static let usage = """
         Usage: martlet-testbed run [FLAGS] -- PROGRAM [ARGUMENT...]
-               martlet-testbed serve [FLAGS]
+               martlet-testbed serve [FLAGS] [--copies N -- PROGRAM [ARGUMENT...]]
                martlet-testbed scenarios [NAME]
 
         Starts a three-member cluster on loopback, runs PROGRAM with the members' URLs in ETCD_ENDPOINTS, injects
         faults, and reports the program's mistakes. `serve` prints the variables as one line of JSON instead, and
         runs until its standard input closes. `scenarios` lists the built-in scenarios, or prints one.
 
-          --scenario NAME|FILE  The faults to inject (default: mixed; for `serve`, none).
+          --scenario NAME|FILE  The faults to inject (default: mixed; with --copies, leaders; for `serve`, none).
           --seed NUMBER         Fixes the faults and their triggers, but not the program's timing (default: random).
           --stop                Stop the program when the faults are over. Use it for programs that do not exit.
           --warmup TIME         Start no fault before the program has run this long (default: 0s).
@@ -29,10 +29,26 @@ struct Options {
           --port PORT           Serve clients on PORT and the next two ports (default: free ports).
           --server PROGRAM      The server to run, such as etcd, to confirm a finding (default: martlet).
 
+        To judge what the program believes (each COMMAND is run by the shell, with the program's variables):
+          --view COMMAND        Prints the program's copy of the keys, as JSON or as lines of KEY=VALUE.
+          --values COMMAND      Prints a valid value for a key that the testbed writes, if the program parses values.
+          --copies N            Run 2 to 5 copies, each with its own ports and MARTLET_TESTBED_COPY. It implies --stop.
+          --leads COMMAND       Exits with 0 if the copy MARTLET_TESTBED_COPY acts as the leader.
+          --trials N            Repeat the scenario's faults in turn until N have run; --out gets the failover times.
+
         Exit status: 0 passed, 1 findings, 2 the testbed could not run, 3 not tested, 4 the program failed.
         """
 
-    var scenarioName = "mixed"
+    private static let trialsMax = 10_000
+
+    let isServing: Bool
+    private var namedScenario: String?
+    private(set) var viewCommand: String?
+    private(set) var valuesCommand: String?
+    private(set) var leadsCommand: String?
+    /// 0 without `--copies`.
+    private(set) var copyCount = 0
+    private var trialCount: Int?
     var seed = UInt64.random(in: 1...999_999)
     var stopsProgram = false
     var warmup: UInt64 = 0
@@ -44,18 +60,22 @@ struct Options {
     var outputDirectory: String?
     var firstPort = 0
     var server = Self.defaultServer
-    /// Empty for `serve`.
+    /// Empty for `serve`, unless it has to run the copies.
     private(set) var program: [String] = []
     /// The flags as they were given, without the seed.
     private var flags: [String] = []
 
-    init(_ arguments: ArraySlice<String>, hasProgram: Bool = true) throws {
-        if !hasProgram { scenarioName = "none" }
+    var scenarioName: String {
+        namedScenario ?? (isServing ? "none" : copyCount > 0 ? "leaders" : "mixed")
+    }
+
+    init(_ arguments: ArraySlice<String>, isServing: Bool = false) throws {
+        self.isServing = isServing
         var rest = arguments
         while rest.first?.hasPrefix("-") == true, let word = rest.popFirst(), word != "--" {
             let parts = word.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             switch word {
-            case "--stop" where hasProgram:
+            case "--stop" where !isServing:
                 stopsProgram = true
                 flags = flags + [word]
             case "--strict":
@@ -72,10 +92,23 @@ struct Options {
             }
         }
         program = Array(rest)
-        guard program.isEmpty != hasProgram else {
-            let problem = hasProgram ? "no program to run" : "`serve` takes no program"
+        guard program.isEmpty == isServing || isServing && copyCount > 0 else {
+            let problem =
+                isServing ? "`serve` takes no program without --copies" : "no program to run"
             throw TestbedError("\(problem): martlet-testbed run [FLAGS] -- PROGRAM")
         }
+        guard copyCount > 0 else {
+            if leadsCommand != nil { throw TestbedError("--leads needs --copies") }
+            return
+        }
+        guard firstPort == 0 else {
+            throw TestbedError("each copy has its own ports in ETCD_ENDPOINTS: remove --port")
+        }
+        guard isServing || leadsCommand != nil || viewCommand != nil || scenarioName != "leaders"
+        else {
+            throw TestbedError("--copies needs --leads or --view, or another --scenario")
+        }
+        stopsProgram = !isServing
     }
 
     private mutating func parseFlag(_ flag: String, _ value: String) throws {
@@ -85,8 +118,18 @@ struct Options {
             }
             return parsed
         }
+        func number(in range: ClosedRange<Int>) -> Int? {
+            Int(value).flatMap { range.contains($0) ? $0 : nil }
+        }
         switch flag {
-        case "--scenario": scenarioName = try valid(value, "a name or a file")
+        case "--scenario": namedScenario = try valid(value, "a name or a file")
+        case "--view": viewCommand = try valid(value, "a shell command")
+        case "--values": valuesCommand = try valid(value, "a shell command")
+        case "--leads": leadsCommand = try valid(value, "a shell command")
+        case "--copies": copyCount = try valid(number(in: 2...5), "a number from 2 to 5")
+        case "--trials":
+            trialCount = try valid(
+                number(in: 1...Self.trialsMax), "a number from 1 to \(Self.trialsMax)")
         case "--seed": seed = try valid(UInt64(value), "a number")
         case "--grace":
             grace = try valid(ScenarioUnit.time.value(of: value[...]), "a time such as 15s")
@@ -101,9 +144,7 @@ struct Options {
             }
         case "--out": outputDirectory = try valid(value, "a directory")
         case "--server": server = try valid(value, "a program")
-        case "--port":
-            let port = Int(value).flatMap { (1...65_533).contains($0) ? $0 : nil }
-            firstPort = try valid(port, "a port from 1 to 65533")
+        case "--port": firstPort = try valid(number(in: 1...65_533), "a port from 1 to 65533")
         default: throw TestbedError("unknown flag \(printable(flag)); see martlet-testbed --help")
         }
     }
@@ -122,7 +163,7 @@ struct Options {
     /// The shell command that repeats the run.
     var command: String {
         let words =
-            [ProcessArguments.program, program.isEmpty ? "serve" : "run", "--seed", "\(seed)"]
+            [ProcessArguments.program, isServing ? "serve" : "run", "--seed", "\(seed)"]
             + flags + (program.isEmpty ? [] : ["--"] + program)
         return words.map { word in
             let isPlain = word.allSatisfy { $0.isLetter || $0.isNumber || "-_./:=,+@".contains($0) }
@@ -146,7 +187,12 @@ struct Options {
             throw TestbedError(
                 "\(scenarioName) is empty. For a run without faults, use --scenario none")
         }
-        var scenario = try Scenario(text, file: scenarioName)
+        let extra = scenarioName == "mixed" && viewCommand != nil ? "\nfault busy\nfault stale" : ""
+        var scenario = try Scenario(text + extra, file: scenarioName)
+        if let trialCount, case let rules = scenario.rules, !rules.isEmpty {
+            scenario.rules = (0..<trialCount).map { rules[$0 % rules.count] }
+        }
+        scenario.warmup = warmup
         scenario.grace = grace ?? scenario.grace
         guard scenario.grace >= .seconds(1) else {
             throw TestbedError("the grace period must be 1s or more")

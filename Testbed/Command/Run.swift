@@ -1,11 +1,9 @@
 // Run.swift: one run, from starting the cluster to removing its last file.
-// Belongs here: the order of the steps, and running the program under test. Never here: faults (Injector.swift).
+// Belongs here: the order of the steps. Never here: the program (Subject.swift), faults (Injector.swift).
 
 import CTestbed
-import Formatting
 import Glibc
 import Lab
-import Machine
 import SimulationShared
 import Synchronization
 
@@ -23,7 +21,6 @@ final class Run {
     private static let requiredTriggerTime = UInt64.seconds(60)
     /// The time that a run gets without `--timeout`, in addition to its warmup and its faults.
     private static let spareTime = UInt64.seconds(3600)
-    private static let proxyExceptions = ["no_proxy", "NO_PROXY", "no_grpc_proxy"]
     private static let logNames = ["n1.log", "n2.log", "n3.log"]
 
     private let options: Options
@@ -87,6 +84,10 @@ final class Run {
         let certificates = options.usesTLS ? try Certificates(in: workspace) : nil
         proxy.tls = try certificates?.terminator(reportingTo: journal)
         for member in cluster.members where options.usesTLS { member.clientPort.scheme = "https" }
+        proxy.copies = try (0..<options.copyCount).map {
+            let lane = journal.lane(named: "copy \($0 + 1)", except: [])
+            return try Copy(number: $0 + 1, lane: lane, hasTLS: options.usesTLS, in: workspace)
+        }
         try await cluster.bootstrap()
         if scenario.hasAuthentication { try await cluster.admin.enableAuthentication() }
         let injector = Injector(scenario, seed: options.seed, cluster, proxy, journal)
@@ -94,37 +95,46 @@ final class Run {
         let api = try await ControlAPI(injector, hasAuthentication: scenario.hasAuthentication) {
             self.report
         }
-        let variables = environment(cluster, api).merging(certificates?.variables ?? [:]) { $1 }
         injector.isWarmingUp = options.warmup > 0
         let began = Moment.now
         let timeout = timeLimit(for: injector)
         var hasTimedOut = false
-        let program = try await startProgram(with: variables, in: workspace)
+        let subject = Subject(options, injector, in: workspace)
+        try await subject.start(
+            apiURL: api.url, hasAuthentication: scenario.hasAuthentication,
+            adding: certificates?.variables ?? [:])
+        if options.isServing { watchInput() }
         journal.note("the program starts")
         try await wait {
+            ChildProcess.reapOrphans()
             try cluster.check()
             if let failure = injector.failure { throw failure }
             if injector.isWarmingUp, began.age > options.warmup { injector.isWarmingUp = false }
             injector.evaluate()
             // Each test of a suite gets the whole time.
             let start = options.stopsProgram ? began : max(began, journal.test.began)
-            hasTimedOut = start.age > timeout && program?.status == nil
-            return program?.status != nil || isInputClosed || hasTimedOut
+            hasTimedOut = start.age > timeout && subject.status == nil
+            return subject.status != nil || isInputClosed || hasTimedOut
                 || receivedSignal.load(ordering: .relaxed) != 0
                 || options.stopsProgram && injector.isDone(requiredWait: Self.requiredTriggerTime)
         }
         await injector.stop()
         proxy.program.abandonChecks()
+        subject.addRemarks()
         journal.close()
         let signal = receivedSignal.load(ordering: .relaxed)
         var report = report
-        report.programStatus = program?.status
+        report.programStatus = subject.status
         report.expiredTimeout = hasTimedOut ? timeout : nil
         report.interruption = signal == 0 ? nil : "interrupted by signal \(signal)"
         // What the program does while it shuts down is no part of the report.
         journal.beginTest()
         // The program may need a healthy cluster in order to shut down.
         try await cluster.heal()
+        for copy in proxy.copies where copy.supervisor != nil {
+            proxy.reconnect(copy)
+            try await copy.resume()
+        }
         let spared = cluster.members.compactMap { $0.process?.pid } + [workspace.cleaner.pid]
         try await killDescendants(except: spared, with: SIGTERM)
         return report
@@ -132,7 +142,7 @@ final class Run {
 
     private func timeLimit(for injector: Injector) -> UInt64 {
         if let timeout = options.timeout { return timeout }
-        return options.program.isEmpty
+        return options.isServing
             ? .max : Self.spareTime + options.warmup + injector.timeNeeded
     }
 
@@ -142,63 +152,22 @@ final class Run {
             needsCoverage: scenario.needsCoverage)
     }
 
-    /// Starts the program; for `serve`, prints its variables instead.
-    private func startProgram(with variables: [String: String], in workspace: Workspace)
-        async throws -> ChildProcess?
-    {
-        guard !options.program.isEmpty else {
-            System.printLine(JSON(variables.sorted(by: <).map { ($0, JSON($1)) }).text)
-            Task {
-                await onThread {
-                    var byte: UInt8 = 0
-                    while read(STDIN_FILENO, &byte, 1) > 0 {}
-                }
-                isInputClosed = true
+    private func watchInput() {
+        Task {
+            await onThread {
+                var byte: UInt8 = 0
+                while read(STDIN_FILENO, &byte, 1) > 0 {}
             }
-            return nil
+            isInputClosed = true
         }
-        // Endpoints and credentials of another cluster must not reach the program.
-        var inherited = ProcessArguments.environment.filter {
-            !$0.key.hasPrefix("ETCDCTL_") && !["ETCD_USERNAME", "ETCD_PASSWORD"].contains($0.key)
-        }
-        inherited[Workspace.marker] = workspace.path
-        return try await ChildProcess(
-            options.program, environment: inherited.merging(variables) { $1 })
-    }
-
-    private func environment(_ cluster: Cluster, _ api: ControlAPI) -> [String: String] {
-        var variables = ProcessArguments.environment.filter {
-            Self.proxyExceptions.contains($0.key)
-        }
-        let endpoints = cluster.members.map { $0.clientPort.url }.joined(separator: ",")
-        variables["ETCD_ENDPOINTS"] = endpoints
-        variables["ETCD_HOST"] = "127.0.0.1"
-        variables["ETCD_PORT"] = "\(cluster.members[0].clientPort.number)"
-        variables["ETCDCTL_ENDPOINTS"] = endpoints
-        variables["ETCDCTL_API"] = "3"
-        variables["MARTLET_TESTBED_URL"] = api.url
-        variables["MARTLET_TESTBED_DIRECT"] = cluster.members.map { $0.innerClientPort.url }.joined(
-            separator: ",")
-        // Many clients send even loopback requests to a configured proxy.
-        let direct = variables["no_proxy"] ?? variables["NO_PROXY"] ?? ""
-        for name in Self.proxyExceptions {
-            let hosts = variables[name] ?? direct
-            variables[name] =
-                hosts == "*" ? hosts : hosts.isEmpty ? "127.0.0.1" : hosts + ",127.0.0.1"
-        }
-        if scenario.hasAuthentication {
-            variables["ETCD_USERNAME"] = Administrator.user
-            variables["ETCD_PASSWORD"] = Administrator.password
-            variables["ETCDCTL_USER"] = "\(Administrator.user):\(Administrator.password)"
-        }
-        return variables
     }
 
     /// Signals all descendant processes, including daemons, and waits up to `exitTime` for them to exit.
     private func killDescendants(except spared: [pid_t], with signal: Int32) async throws {
         var signaled = Set(spared)
         try await wait(atMost: Self.exitTime) {
-            let running = ProcessTable.descendants.filter { !spared.contains($0) }
+            ChildProcess.reapOrphans()
+            let running = ProcessTable.descendants().filter { !spared.contains($0) }
             for pid in running where signaled.insert(pid).inserted { kill(pid, signal) }
             return running.isEmpty
         }

@@ -25,7 +25,7 @@ enum TestbedCommand {
         case "--version", "version": System.printLine("martlet-testbed Version: \(Product.version)")
         case "run": return try await Run(Options(arguments.dropFirst())).execute()
         case "serve":
-            return try await Run(Options(arguments.dropFirst(), hasProgram: false)).execute()
+            return try await Run(Options(arguments.dropFirst(), isServing: true)).execute()
         case "scenarios": try showScenarios(arguments.dropFirst().first)
         case nil: throw TestbedError("no command\n\(Options.usage)")
         case let word?:

@@ -4,6 +4,8 @@
     martlet-testbed run --scenario compaction --stop -- python3 watcher.py            a finding
     martlet-testbed run --scenario compaction --stop -- python3 watcher.py --fixed    none
 
+With --view FILE, it keeps its copy of the keys in that file, for the testbed's --view "cat FILE".
+
 It uses etcd's JSON gateway, so it needs only the standard library.
 """
 
@@ -19,6 +21,22 @@ from collections.abc import Iterator
 from typing import Any
 
 PREFIX = {"key": base64.b64encode(b"/config/").decode(), "range_end": base64.b64encode(b"/config0").decode()}
+KEYS: dict[str, str] = {}
+
+
+def apply(pair: dict[str, str], is_deleted: bool = False) -> None:
+    key = base64.b64decode(pair["key"]).decode()
+    KEYS[key] = base64.b64decode(pair.get("value", "")).decode(errors="replace")
+    if is_deleted:
+        del KEYS[key]
+
+
+def publish() -> None:
+    if "--view" in sys.argv:
+        path = sys.argv[sys.argv.index("--view") + 1]
+        with open(f"{path}.new", "w") as file:
+            json.dump(KEYS, file)
+        os.replace(f"{path}.new", path)
 
 
 def call(url: str, request: dict[str, Any]) -> Iterator[Any]:
@@ -32,7 +50,11 @@ def call(url: str, request: dict[str, Any]) -> Iterator[Any]:
 def follow(endpoint: str, revision: int, fixed: bool) -> Iterator[int]:
     """Yields each revision up to which the client knows the keys, or 0 if it must list them again."""
     if revision == 0:
-        revision = int(next(call(f"{endpoint}/v3/kv/range", PREFIX))["header"]["revision"])
+        listed = next(call(f"{endpoint}/v3/kv/range", PREFIX))
+        KEYS.clear()
+        for pair in listed.get("kvs", []):
+            apply(pair)
+        revision = int(listed["header"]["revision"])
         yield revision
     for message in call(f"{endpoint}/v3/watch", {"create_request": {**PREFIX, "start_revision": revision + 1}}):
         result = message.get("result", {})
@@ -45,6 +67,7 @@ def follow(endpoint: str, revision: int, fixed: bool) -> Iterator[int]:
             return
         for event in result.get("events", []):
             print("changed:", base64.b64decode(event["kv"]["key"]), flush=True)
+            apply(event["kv"], is_deleted=event.get("type") == "DELETE")
             yield int(event["kv"]["mod_revision"])
 
 
@@ -54,6 +77,7 @@ def main() -> None:
         try:
             for known in follow(endpoint, revision, fixed="--fixed" in sys.argv):
                 revision = known
+                publish()
         except (OSError, http.client.HTTPException):
             time.sleep(0.1)
 

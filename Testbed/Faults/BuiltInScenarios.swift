@@ -11,9 +11,10 @@ let builtInScenarios: KeyValuePairs<String, String> = [
     fault compact wait 200ms..1s
     fault stall wait 200ms..1s last 1s..4s
     fault partition wait 200ms..1s
-    fault kill wait 200ms..1s last 200ms..2s
+    fault kill wait 200ms..1s
     fault freeze wait 200ms..1s last 200ms..2s
     fault quorum wait 200ms..1s last 1s..3s
+    fault outage wait 200ms..1s
     fault expire after keepalive 1..3
     fault drop after write 1..5
     fault drop after conditional 1..2
@@ -24,8 +25,32 @@ let builtInScenarios: KeyValuePairs<String, String> = [
     "restart": """
     # Kills the member that serves a watch, twice, because some clients recover only once.
     fault kill after watch wait 200ms..1s last 200ms..1s
-    fault kill after watch wait 200ms..1s last 200ms..1s
+    fault kill after watch wait 200ms..1s
     fault race optional
+    """,
+    "failover": """
+    # Kills the member that the program uses, and expects it to continue on another.
+    endpoints all
+    fault kill wait 1s..2s
+    fault kill wait 1s..2s
+    """,
+    "outage": """
+    # Resets all connections for some seconds, and counts the retries.
+    fault outage wait 1s..2s last 4s
+    """,
+    "busy": """
+    # Writes deletions, transactions, a burst, and empty and large values to the watched keys.
+    fault busy wait 1s
+    """,
+    "stale": """
+    # Leaves the program only a member that is behind. It needs --view.
+    fault stale wait 1s..2s
+    """,
+    "leaders": """
+    # Isolates, pauses and kills the leading copy. It needs --copies.
+    fault isolate wait 2s..5s
+    fault pause wait 2s..5s
+    fault crash wait 2s..5s
     """,
     "race": """
     # Changes a key between the pages of a list, or between a list and the watch that follows it.
@@ -92,8 +117,9 @@ let builtInScenarios: KeyValuePairs<String, String> = [
     fault bandwidth 16k after request wait 1s last 8s
     """,
     "token": """
-    # Invalidates the program's authentication token.
+    # Invalidates the program's authentication token, the second time together with its leases.
     fault token wait 200ms..1s
+    fault token after keepalive 2 optional
     """,
     "none": """
     # No faults, except those that the program asks for through the HTTP API.

@@ -1,19 +1,22 @@
 // Fault.swift: one fault of a run, with its random parameters and the proof that it hit (affected a client).
 // Belongs here: kinds and state. Never here: what they do (Injector+Network.swift and its siblings).
 
+import Lab
 import Raft
 import SimulationShared
 
 enum FaultKind: String, CaseIterable {
-    case reset, blackhole, stall, drop
+    case reset, blackhole, stall, drop, outage
     case kill, freeze, partition, quorum
     case compact, restore, expire, rival, token
+    case busy, stale, isolate, pause, crash
     case conflict, race, latency, bandwidth
 
     /// The event that triggers it, unless a rule names another.
     var defaultEvent: Event {
         switch self {
-        case .reset, .blackhole, .kill, .freeze, .quorum, .conflict, .race, .latency, .bandwidth:
+        case .reset, .blackhole, .kill, .freeze, .quorum, .conflict, .race, .latency, .bandwidth,
+            .outage, .busy, .stale, .isolate, .pause, .crash:
             .request
         case .stall, .partition, .compact, .restore: .watch
         case .drop: .write
@@ -24,9 +27,11 @@ enum FaultKind: String, CaseIterable {
     }
 
     var hasDuration: Bool {
-        [.blackhole, .stall, .kill, .freeze, .partition, .quorum, .rival].contains(self)
-            || isBackground
+        [.blackhole, .stall, .kill, .freeze, .partition, .quorum, .rival, .outage, .stale]
+            .contains(self) || isBackground || actsOnCopy
     }
+
+    var actsOnCopy: Bool { [.isolate, .pause, .crash].contains(self) }
 
     /// Whether it stays in effect beside other faults.
     var isBackground: Bool { [.race, .latency, .bandwidth].contains(self) }
@@ -36,7 +41,8 @@ enum FaultKind: String, CaseIterable {
 
     /// Whether it can make a read or a write fail.
     var disruptsRequests: Bool {
-        [.reset, .blackhole, .drop, .kill, .freeze, .partition, .quorum].contains(self)
+        [.reset, .blackhole, .drop, .kill, .freeze, .partition, .quorum, .outage, .token].contains(
+            self)
     }
 }
 
@@ -74,6 +80,10 @@ final class Fault {
     var proof: String?
     /// Why the fault affected no client, if it ran to completion.
     var failure: String?
+    /// What is reported if the fault leads to no other finding.
+    var fallbackFinding: Finding?
+    /// The failover times of a fault that has hit the leading copy.
+    var trial: Trial?
 
     /// - Parameter isRequested: if set, a rule without `after` starts at once instead of on its default event.
     init(

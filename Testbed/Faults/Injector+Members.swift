@@ -26,6 +26,7 @@ extension Injector {
     func kill(_ fault: Fault) async throws {
         let member = try await member(for: fault)
         let connections = connections(to: member)
+        let clients = clients(of: member, for: fault)
         let watches = watches(on: member)
         begin(fault, lanes: [member.index])
         fault.proof =
@@ -37,11 +38,13 @@ extension Injector {
             try await changeKeys(of: watches)
         }
         try await sleep(microseconds: fault.duration ?? .seconds(1))
+        try await awaitFailover(of: clients, from: member, fault)
         try await restart([member])
     }
 
     func freeze(_ fault: Fault) async throws {
         let member = try await member(for: fault)
+        let clients = clients(of: member, for: fault)
         begin(fault, lanes: [member.index])
         try await member.freeze()
         let connections = connections(to: member)
@@ -50,11 +53,13 @@ extension Injector {
         interruptLeases(on: [member])
         try await changeKeys(of: watches(on: member))
         try await awaitDetection(of: fault, on: { self.connections(to: member) })
+        try await awaitFailover(of: clients, from: member, fault)
     }
 
     func partition(_ fault: Fault) async throws {
         let member = try await member(for: fault)
         let watches = watches(on: member)
+        let clients = clients(of: member, for: fault)
         begin(fault, lanes: [member.index])
         cluster.isolate(member)
         try await changeKeys(of: watches)
@@ -81,6 +86,7 @@ extension Injector {
                 .staleWatch, in: watch.call.client, evidence + [end],
                 isSuspicion: journal.test.isLock(watch.bounds))
         }
+        if stuck().isEmpty { try await awaitFailover(of: clients, from: member, fault) }
     }
 
     func loseQuorum(_ fault: Fault) async throws {
@@ -108,7 +114,7 @@ extension Injector {
         }
     }
 
-    private func awaitLeaderLoss(on member: Member, interrupting members: [Member])
+    func awaitLeaderLoss(on member: Member, interrupting members: [Member])
         async throws
     {
         interruptLeases(on: members)

@@ -1,4 +1,4 @@
-// Injector+Network.swift: the faults of connections: reset, blackhole, stall and drop.
+// Injector+Network.swift: the faults of connections: reset, blackhole, outage, stall and drop.
 // Belongs here: their steps and proofs. Never here: holding bytes (Connection.swift).
 
 import Etcd
@@ -108,6 +108,23 @@ extension Injector {
         }
         guard connection.lastRequest.age < limit / 3 else { return nil }
         return ["At \(connection.lastRequest.text) it still sent requests there."]
+    }
+
+    func outage(_ fault: Fault) async throws {
+        _ = try await member(for: fault)
+        let watches = liveWatches
+        let earlier = program.storms.failureCount
+        begin(fault, lanes: cluster.members.map { $0.index })
+        proxy.reject(cluster.members)
+        defer { proxy.reject([]) }
+        program.leases.interrupt { _ in true }
+        try await changeKeys(of: watches)
+        try await sleep(microseconds: fault.duration ?? .seconds(3))
+        let count = program.storms.failureCount - earlier
+        guard count > 0 else { throw Miss(reason: "the program sent nothing meanwhile") }
+        fault.proof = "made \(Units.count(count, "attempt")) fail"
+        // One failure shows no retry.
+        if count > 1, fault.began.age > .seconds(3) { journal.pass(.retryStorm) }
     }
 
     func stall(_ fault: Fault) async throws {

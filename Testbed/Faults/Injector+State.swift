@@ -15,12 +15,44 @@ extension Injector {
         try await proxy.pausing {
             connection.reset()
             try await changeKeys(of: watches)
-            // The compacted revision itself can still be watched, so it must not change a watched key.
-            try await cluster.admin.put(Self.scratchKey)
-            let revision = try await cluster.admin.delete(Self.scratchKey)
-            try await cluster.admin.compact(to: revision)
+            let revision = try await compactNow()
             fault.proof =
                 "compacted to revision \(revision) while a disconnected watch needed \(watches[0].delivered + 1)"
+            armCompaction(fault, of: watches.map { $0.bounds }, after: revision)
+        }
+        try await wait(atMost: journal.grace / 3) { interception == nil && interceptedCount == 0 }
+    }
+
+    /// Compacts the whole history, and returns the revision.
+    private func compactNow() async throws -> Int64 {
+        // The compacted revision itself can still be watched, so it must not change a watched key.
+        try await cluster.admin.put(Self.scratchKey)
+        let revision = try await cluster.admin.delete(Self.scratchKey)
+        if !program.views.isEmpty { _ = try await history.update(from: cluster.admin) }
+        try await cluster.admin.compact(to: revision)
+        return revision
+    }
+
+    /// Compacts again just before the next watch, if the program has avoided the error by listing first.
+    private func armCompaction(_ fault: Fault, of ranges: [KeyBounds], after compacted: Int64) {
+        interception = { [self] call in
+            guard call.method == .watch,
+                case .create(let watch) = WatchRequest(valid: call.request),
+                ranges.contains(watch.bounds)
+            else { return false }
+            guard watch.startRevision >= compacted else { return true }
+            program.watches.dropLearnedChanges()
+            let list = WatchWindows.View(
+                bounds: watch.bounds, revision: watch.startRevision - 1, client: call.client,
+                isList: true)
+            try await changeViewedKeys()
+            let (key, changed) = try await change(watch.bounds)
+            let revision = try await compactNow()
+            program.watches.expectOfNextWatch(
+                key, at: changed, in: watch.bounds, after: list, fault)
+            fault.proof =
+                "compacted to revision \(revision) just before a watch from \(watch.startRevision)"
+            return true
         }
     }
 
@@ -32,14 +64,19 @@ extension Injector {
         begin(fault, lanes: cluster.members.map { $0.index })
         try await cluster.backUp()
         var before: Int64 = 0
-        for _ in 1...Self.lostRevisions { before = try await cluster.admin.touch(bounds).revision }
+        for _ in 1...Self.lostRevisions {
+            before = try await cluster.admin.touch(bounds, value: testKeys.firstValue).revision
+        }
         _ = try await find("watch that followed the changes") {
             liveWatches.first { $0.bounds == bounds && $0.delivered >= before }
         }
         let watches = liveWatches
         try await proxy.pausing {
             for member in cluster.members { proxy.refuse(for: member) }
+            history.invalidate()
             try await cluster.restore()
+            history.invalidate()
+            program.leaders.excuse()
             program.watches.revisionsRolledBack()
             let after = try await changeKeys(of: watches.filter { $0.bounds == bounds })
             fault.proof = "restored all members: the revision went from \(before) to \(after)"
@@ -71,6 +108,7 @@ extension Injector {
     /// Simulates expiry, which a client cannot tell from a revocation; returns whether the lease existed.
     func revoke(_ lease: Int64) async throws -> Bool {
         program.leases.willRevoke(lease)
+        program.leaders.excuse()
         var revision: Int64?
         try await proxy.pausing {
             revision = try await cluster.admin.revoke(lease)
@@ -115,10 +153,18 @@ extension Injector {
 
     func invalidateTokens(_ fault: Fault) async throws {
         begin(fault, lanes: proxy.clients.suffix(1).map { $0.lane })
-        try await cluster.admin.invalidateTokens()
+        let endsLeases = fault.event == .keepalive || fault.event == .lease
+        try await proxy.pausing {
+            try await cluster.admin.invalidateTokens()
+            for lease in program.leases.current.suffix(Self.targetsMax) where endsLeases {
+                _ = try await revoke(lease.id)
+            }
+        }
         let invalidated = Moment.now
         // A watch keeps the token with which it began, so its client needs a token only when it reconnects.
-        for watch in liveWatches.suffix(1) { try await disconnect(watch.call.connection) }
+        for watch in liveWatches.suffix(1) where !endsLeases {
+            try await disconnect(watch.call.connection)
+        }
         fault.isInEffect = true
         fault.proof = try await find("request that needed a token") {
             if program.logins.lastRefusal > fault.began {

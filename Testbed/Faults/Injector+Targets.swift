@@ -77,8 +77,10 @@ extension Injector {
     func change(_ bounds: KeyBounds) async throws -> (key: Bytes, revision: Int64) {
         journal.pendingWrites += 1
         defer { journal.pendingWrites -= 1 }
-        let change = try await cluster.admin.touch(bounds)
-        if cluster.admin.created.contains(change.key) { journal.test.inventedKey = change.key }
+        let change = try await cluster.admin.touch(bounds, value: testKeys.firstValue)
+        if cluster.admin.created[change.key] == Administrator.value {
+            journal.test.inventedKey = change.key
+        }
         await awaitChange(to: change.key, at: change.revision)
         return change
     }
@@ -99,9 +101,16 @@ extension Injector {
         await cluster.admin.awaitReplication()
     }
 
-    /// Changes a key in each watch's range, expects the program to learn of the change, and returns the last revision.
+    /// Makes the changes that the program's watches and views have to show, and returns the last revision.
     @discardableResult
     func changeKeys(of watches: [Watch]) async throws -> Int64 {
+        try await changeViewedKeys()
+        return try await expectChanges(of: watches)
+    }
+
+    /// Changes a key in each watch's range, expects the program to learn of the change, and returns the last revision.
+    @discardableResult
+    func expectChanges(of watches: [Watch]) async throws -> Int64 {
         let test = journal.test
         var changes: [KeyBounds: (key: Bytes, revision: Int64)] = [:]
         for watch in watches.suffix(Self.targetsMax) {

@@ -13,6 +13,9 @@ final class Injector {
     let cluster: Cluster
     let proxy: Proxy
     let journal: Journal
+    let testKeys = TestKeys()
+    let history = StoreHistory()
+    let scenario: Scenario
     private(set) var faults: [Fault] = []
     private(set) var active: Fault?
     /// When the last fault finished, an event last counted toward a trigger, or the run began.
@@ -46,6 +49,7 @@ final class Injector {
         self.cluster = cluster
         self.proxy = proxy
         self.journal = journal
+        self.scenario = scenario
         random = SeededGenerator(seed: seed)
         for rule in scenario.rules {
             let fault = Fault(rule, using: &random, isRequired: !scenario.acceptsAnyFault)
@@ -81,7 +85,7 @@ final class Injector {
     /// A generous estimate of the time that the faults so far can take.
     var timeNeeded: UInt64 {
         let judging = 2 * Self.settlingPeriods * journal.grace
-        return faults.map { $0.wait + ($0.duration ?? 0) + judging }.reduce(0, +)
+        return faults.map { $0.wait + ($0.duration ?? 0) + scenario.warmup + judging }.reduce(0, +)
     }
 
     /// Decides the checks that are met or overdue.
@@ -180,17 +184,24 @@ final class Injector {
             if !fault.kind.isBackground { active = fault }
             // Arm synchronously if there is no delay, so that the triggering request itself can be intercepted.
             if fault.wait == 0 { arm(fault) }
-            let task = Task {
-                do {
-                    try await fault.kind.isBackground ? runInBackground(fault) : run(fault)
-                } catch is CancellationError {
-                } catch {
-                    failure = error
-                    isStopped = true
-                }
+            runBeside { [self] in
+                try await fault.kind.isBackground ? runInBackground(fault) : run(fault)
             }
-            tasks.append(task)
         }
+    }
+
+    /// Runs work until it ends or the injector stops; its failure ends the run.
+    func runBeside(_ work: @escaping () async throws -> Void) {
+        let task = Task {
+            do {
+                try await work()
+            } catch is CancellationError {
+            } catch {
+                failure = error
+                isStopped = true
+            }
+        }
+        tasks.append(task)
     }
 
     private func arm(_ fault: Fault) {
@@ -227,6 +238,7 @@ final class Injector {
         do {
             // The program's recovery from this fault could hide that it has lost a race.
             if !fault.kind.isArmedInAdvance {
+                try await prepareViews()
                 try await wait(atMost: 2 * journal.grace) {
                     interceptedCount == 0 && !journal.isChangingKeys && !program.watches.isRacing
                 }
@@ -239,6 +251,11 @@ final class Injector {
         try await cluster.heal()
         journal.endFault()
         try await wait { isSettled }
+        if let finding = fault.fallbackFinding, !journal.hasFinding(under: fault) {
+            journal.report(
+                finding.rule, in: finding.client, finding.evidence, isSuspicion: finding.isSuspicion
+            )
+        }
         // A key that the testbed created under a lock's prefix would block all candidates for the lock.
         try await cluster.admin.deleteCreatedKeys()
         fault.state = .finished
@@ -253,6 +270,10 @@ final class Injector {
         case .blackhole: try await blackhole(fault)
         case .stall: try await stall(fault)
         case .drop: try await drop(fault)
+        case .outage: try await outage(fault)
+        case .busy: try await busy(fault)
+        case .stale: try await stale(fault)
+        case .isolate, .pause, .crash: try await failCopy(fault)
         case .kill: try await kill(fault)
         case .freeze: try await freeze(fault)
         case .partition: try await partition(fault)

@@ -6,6 +6,7 @@
 //   coverage on
 //   grace 15s
 //   auth on
+//   endpoints all
 
 import SimulationShared
 
@@ -13,7 +14,11 @@ struct Scenario {
     var rules: [FaultRule] = []
     /// How long a client may take to recover once the cluster is healthy.
     var grace = UInt64.seconds(15)
+    /// How long the program needs to start, and a copy to rejoin the others.
+    var warmup: UInt64 = 0
     var hasAuthentication = false
+    /// Whether the program is known to have the endpoints of all members.
+    var hasAllEndpoints = false
     /// Whether the run passes only if each feature that the program uses was tested.
     var needsCoverage = false
     /// Whether the faults are shuffled, and the run passes if at least one of them affects a client.
@@ -33,11 +38,13 @@ struct Scenario {
             case "fault": rules.append(try FaultRule(rest, in: line))
             case "faults": acceptsAnyFault = try expect("any")
             case "auth": hasAuthentication = try expect("on")
+            case "endpoints": hasAllEndpoints = try expect("all")
             case "coverage": needsCoverage = try expect("on")
             case "grace": grace = try line.number(try line.only(rest), .time)
             case let word?:
                 throw line.error(
-                    "unknown keyword `\(word)`: use fault, faults, coverage, grace or auth")
+                    "unknown keyword `\(word)`: use fault, faults, coverage, grace, auth or endpoints"
+                )
             }
             if rules.last?.kind == .token { hasAuthentication = true }
         }

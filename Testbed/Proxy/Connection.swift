@@ -1,6 +1,6 @@
 // Connection.swift: one client connection through the proxy.
 // Belongs here: forwarding, withholding and resetting. Never here: when that happens (Injector.swift).
-// Invariant: no byte is altered or injected, so a client sees only what a real server and network could produce.
+// Invariant: no message is altered or injected, so a client sees only what a real server and network could produce.
 
 import SimulationShared
 

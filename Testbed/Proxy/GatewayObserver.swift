@@ -22,6 +22,8 @@ final class GatewayObserver: Observer {
     }
 
     private let decoder = HTTP1Decoder()
+    /// The bytes of a watch's message that has not arrived in full.
+    private var incomplete: [UInt8] = []
     /// The exchange whose request is arriving.
     private var newest: Exchange?
     /// Exchanges without a complete response, oldest first; an element is nil for a path outside the gateway.
@@ -58,7 +60,8 @@ final class GatewayObserver: Observer {
     }
 
     func readFromMember(_ bytes: [UInt8]) -> [Segment] {
-        var segment = Segment(bytes: bytes, call: exchanges.first??.call, canBeOvertaken: true)
+        let oldest = exchanges.first ?? nil
+        var observations: [Observation] = []
         for part in decoder.responseParts(in: bytes) ?? [] {
             let exchange = exchanges.first ?? nil
             if case .end = part, !exchanges.isEmpty { exchanges.removeFirst() }
@@ -70,15 +73,25 @@ final class GatewayObserver: Observer {
                 let lines = bytes.readableBytesView.split(
                     separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
                 for (index, line) in lines.enumerated() {
-                    if index > 0 { segment.observations += takeResponse(of: exchange) }
+                    if index > 0 { observations += takeResponse(of: exchange) }
                     if exchange.response.count < observedBytesMax { exchange.response += line }
                 }
             case .end:
-                segment.observations += takeResponse(of: exchange)
-                segment.observations.append(.ended(exchange.call, .status(exchange.status)))
+                observations += takeResponse(of: exchange)
+                observations.append(.ended(exchange.call, .status(exchange.status)))
             }
         }
-        return [segment]
+        var output = bytes
+        if oldest?.call.method == .watch {
+            incomplete += bytes
+            output = []
+            if oldest?.response.isEmpty == true { swap(&output, &incomplete) }
+            output = splittingLargeChunks(output)
+        }
+        return [
+            Segment(
+                bytes: output, call: oldest?.call, observations: observations, canBeOvertaken: true)
+        ]
     }
 
     private func takeResponse(of exchange: Exchange) -> [Observation] {

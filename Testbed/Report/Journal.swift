@@ -5,7 +5,7 @@ import SimulationShared
 
 final class Journal {
     /// The maximum lanes in the timeline; further clients share the last lane.
-    private static let lanesMax = 8
+    private static let lanesMax = 9
     /// The maximum timeline rows kept before the first finding; twice as many are kept once there is one.
     private static let linesMax = 20_000
     private static let remarksMax = 20
@@ -48,6 +48,8 @@ final class Journal {
     }
 
     func wasDisturbed(since moment: Moment) -> Bool { isFaultActive || lastDisturbance > moment }
+
+    func hasFinding(under fault: Fault) -> Bool { test.findings.contains { $0.fault === fault } }
 
     /// Returns a lane for a new process, which it shares with earlier ones of the same name.
     func lane(named name: String, except busy: [Int]) -> Int {

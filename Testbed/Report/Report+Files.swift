@@ -10,6 +10,7 @@ extension Report {
         try System.write(json + "\n", toFile: "\(directory)/report.json")
         try System.write(junit, toFile: "\(directory)/junit.xml")
         try System.write(timeline.html, toFile: "\(directory)/timeline.html")
+        if options.copyCount > 0 { try writeTrials(to: directory) }
     }
 
     // MARK: JSON

@@ -164,7 +164,7 @@ struct Report {
         lines += [""] + remarks
         if verdict != .passed, let key = tests.compactMap({ $0.inventedKey }).last?.text {
             lines.append(
-                "The testbed created \(key) with the value \"testbed\". If the program cannot parse that, give it keys."
+                "The testbed created \(key) with the value \"testbed\". If the program cannot parse that, use --values."
             )
         }
         if let expiredTimeout {
@@ -182,7 +182,7 @@ struct Report {
                 "A test suite should call POST $MARTLET_TESTBED_URL/verdict at the end of each test."
             )
         }
-        if verdict != .passed, !options.program.isEmpty {
+        if verdict != .passed, !options.isServing {
             lines.append("Repeat: \(options.command)")
         }
         return (lines + [conclusion]).joined(separator: "\n")

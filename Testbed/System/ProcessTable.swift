@@ -27,16 +27,21 @@ struct ProcessEntry {
 }
 
 enum ProcessTable {
-    /// All running descendants of this process.
-    static var descendants: [pid_t] {
+    /// All running descendants of a process, parents before their children.
+    static func descendants(of root: pid_t = getpid()) -> [pid_t] {
         let children = Dictionary(grouping: all.compactMap { ProcessEntry($0) }) { $0.parent }
-        var found = [getpid()]
+        var found = [root]
         var next = 0
         while next < found.count {
             found += children[found[next], default: []].map { $0.pid }
             next += 1
         }
         return Array(found.dropFirst())
+    }
+
+    /// A process and its ancestors.
+    static func lineage(of pid: pid_t) -> [pid_t] {
+        Array(sequence(first: pid) { ProcessEntry($0)?.parent }.prefix { $0 != 0 })
     }
 
     /// The IDs of all processes, the newest first.

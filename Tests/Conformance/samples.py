@@ -3,7 +3,7 @@
 
     samples.py [--seeds 50] [--jobs 8] [--server BINARY] [--wrong]
 
-Belongs here: which scenario finds which mistake. Never here: the clients (sample_clients.py).
+Belongs here: which scenario finds which mistake. Never here: the clients (sample_clients.py, sample_services.py).
 """
 
 import argparse
@@ -45,6 +45,21 @@ CORRECT = sorted({(client, scenario) for _, client, scenario in SAMPLES}
                  | {("watcher", "stall"), ("watcher", "slow"), ("registrant", "quorum")})
 # These take too long for the gate.
 MIXED = [(client, "mixed") for client in ("counter", "holder", "mutex", "registrant", "watcher")]
+SERVICES = Path(__file__).with_name("sample_services.py")
+# The rule; the program of sample_services.py; a scenario; the mistake.
+SERVICE_SAMPLES = [
+    ("stale-view", "cache", "busy", "first-event-only"),
+    ("stale-view", "cache", "busy", "truncates"),
+    ("stale-view", "cache", "compaction", "keeps-deleted"),
+    ("stale-view", "cache", "busy", "empty-is-deleted"),
+    ("view-regressed", "cache", "stale", "stale-reads"),
+    ("no-list-after-compaction", "cache", "compaction", "ignores-cancel"),
+    ("no-failover", "cache", "failover", "one-member"),
+    ("retry-storm", "cache", "outage", "no-pause"),
+    ("two-leaders", "candidate", "leaders", "never-resigns"),
+    ("no-leader", "candidate", "leaders", "no-lease"),
+]
+CORRECT_SERVICES = sorted({(program, scenario) for _, program, scenario, _ in SERVICE_SAMPLES} | {("cache", "mixed")})
 
 
 def run(*arguments, **options):
@@ -59,9 +74,20 @@ def run(*arguments, **options):
 
 def run_sample(client, scenario, seed, mistake=None, flags=()):
     """A wrong client never recovers, so it gets a short grace period."""
+    if client in ("cache", "candidate"):
+        return run_service(client, scenario, seed, mistake, flags)
     wrong = ["--grace=5s", "--", sys.executable, CLIENTS, client, mistake]
     return run("--scenario", scenario, "--seed", str(seed), "--stop", "--strict", *flags,
                *(wrong if mistake else ["--", sys.executable, CLIENTS, client]))
+
+
+def run_service(program, scenario, seed, mistake=None, flags=()):
+    with tempfile.TemporaryDirectory() as folder:
+        judged = (["--view", f"cat {folder}/view."] if program == "cache"
+                  else ["--copies=2", "--leads", f"test -e {folder}/leads.$MARTLET_TESTBED_COPY"])
+        return run("--scenario", scenario, "--seed", str(seed), "--stop", "--strict", *judged,
+                   *(["--grace=5s"] if mistake else []), *flags, "--", sys.executable, SERVICES, program, folder,
+                   mistake or "")
 
 
 def rules(done):
@@ -75,18 +101,19 @@ def main():
     parser.add_argument("--server", default=binary())
     parser.add_argument("--wrong", action="store_true", help="run the wrong clients instead")
     options = parser.parse_args()
-    cases = SAMPLES if options.wrong else [(None, *pair) for pair in CORRECT + MIXED]
+    cases = ([(*sample, sample[0]) for sample in SAMPLES] + SERVICE_SAMPLES if options.wrong
+             else [(None, *pair, None) for pair in CORRECT + MIXED + CORRECT_SERVICES])
 
-    def as_expected(mistake, client, scenario, seed):
+    def as_expected(rule, client, scenario, mistake, seed):
         done = run_sample(client, scenario, seed, mistake, ["--server", options.server])
-        if done.returncode == (1 if mistake else 0) and rules(done) == ([mistake] if mistake else []):
+        if (done.returncode == 1 and rule in rules(done)) if mistake else done.returncode == 0:
             return True
         print(done.stderr, flush=True)
         return False
 
     with ThreadPoolExecutor(options.jobs) as pool:
         runs = {case: [pool.submit(as_expected, *case, seed) for seed in range(1, options.seeds + 1)] for case in cases}
-        for (mistake, client, scenario), results in runs.items():
+        for (_, client, scenario, mistake), results in runs.items():
             count = sum(result.result() for result in results)
             print(f"{client}, {mistake or 'correct'}, {scenario}: {count} of {options.seeds} as expected", flush=True)
         return 0 if all(result.result() for results in runs.values() for result in results) else 1

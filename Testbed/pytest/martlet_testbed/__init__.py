@@ -43,11 +43,15 @@ def _command(request: pytest.FixtureRequest) -> list[str]:
         digest = hashlib.sha256(request.node.nodeid.encode()).hexdigest()[:8]
         command.append(f"--out={request.config.invocation_params.dir / out / name}-{digest}")
     # The marker closest to the test comes last, so its values win.
+    copied: list[str] = []
     for marker in reversed(list(request.node.iter_markers("testbed"))):
         if marker.kwargs:
             raise TestbedError('the marker takes flags, as in pytest.mark.testbed("--grace=5s")')
-        command += map(str, marker.args)
-    return command
+        words = [str(word) for word in marker.args]
+        end = words.index("--") if "--" in words else len(words)
+        command += words[:end]
+        copied = words[end:] or copied
+    return command + copied
 
 
 @pytest.fixture
@@ -69,6 +73,7 @@ def testbed(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> 
             for name, value in started.environment.items():
                 monkeypatch.setenv(name, value)
             yield started
+            started.stop_reporting()
         finally:
             try:
                 process.communicate(timeout=10)
