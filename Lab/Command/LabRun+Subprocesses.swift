@@ -21,7 +21,7 @@ extension LabRun {
         if let world = options.world { arguments += ["--world", world.rawValue] }
         guard let status = System.run(program, arguments) else {
             throw LabError(
-                "world server needs \(program); run `make sim-build`, or set MARTLET_SIM to its path"
+                "world server needs \(program); run `make sim-build` in a clone, or set MARTLET_SIM to its path"
             )
         }
         guard status == 0 else { throw LabError("\(program) exited with status \(status)") }
@@ -36,20 +36,72 @@ extension LabRun {
             * ((settings.length.microseconds + settings.warmup.microseconds) / 1_000_000 + 3)
         System.progress("\(progress): real processes, about \(seconds) s")
         let output = "\(folder)/processes-\(seriesIndex + 1).txt"
-        let arguments = try Self.arguments(settings, seeds)
-        guard let status = System.run("Tests/Conformance/as_root.sh", arguments, output: output)
-        else {
-            throw LabError("world processes must be run from the repository root")
+        var arguments = try Self.arguments(settings, seeds) + Self.siteArguments(settings)
+        if let links = Self.relayedLinks(settings) {
+            let path = "\(folder)/processes-\(seriesIndex + 1)-links.json"
+            try System.write(links, toFile: path)
+            arguments += ["--links", path]
         }
+        let (driver, program) = try Self.locate(etcd: settings.runsEtcd)
+        let command = ["python3", "-B", driver + "/trials.py", "--program", program] + arguments
+        let status = System.run(driver + "/as_root.sh", command, output: output)
         guard status == 0 else {
-            throw LabError("Lab/Processes/trials.py exited with status \(status)")
+            throw LabError("\(driver)/trials.py exited with status \(status ?? 127)")
         }
         let log = try ProcessLog(try System.read(output), settings)
         for trial in log.trials(&timelines[seriesIndex]) { table.add(trial, series: seriesIndex) }
     }
 
-    /// The minimum latency that is injected; anything lower is comparable to the latency of loopback itself.
+    /// Finds the directory of trials.py, in a clone or in a package, and the program that the members run.
+    private static func locate(etcd: Bool) throws(LabError) -> (driver: String, program: String) {
+        let prefix = System.installationPrefix
+        let drivers = [prefix + "/share/martlet/lab", "Lab/Processes"]
+        guard let driver = drivers.first(where: { System.exists($0 + "/trials.py") }) else {
+            throw LabError(
+                "world processes needs the Debian package, the tarball, or a clone as the working directory"
+            )
+        }
+        guard !etcd else { return (driver, System.environmentVariable("ETCD") ?? "etcd") }
+        let packaged = driver == drivers[0] ? [prefix + "/bin/martlet", prefix + "/martlet"] : []
+        let martlet = packaged.first(where: System.exists) ?? ".build/release/martlet"
+        return (driver, System.environmentVariable("MARTLET") ?? martlet)
+    }
+
+    /// The minimum latency that needs the relay; anything lower is comparable to the latency of loopback itself.
     private static let injectedLatencyMin = Span.milliseconds(1)
+
+    /// The links between members as JSON, for Processes/relay.py; nil if none needs the relay.
+    static func relayedLinks(_ settings: Settings) -> String? {
+        var isNeeded = settings.affectsNetwork
+        var links: [String] = []
+        for to in 0..<settings.members {
+            for from in 0..<to {
+                let latency = settings.latency(from: from, to: to)
+                let conditions = settings.conditions(from: from, to: to)
+                let trace = conditions.trace
+                isNeeded = isNeeded || latency.maximum >= injectedLatencyMin
+                links.append(
+                    """
+                    {"ends": \([from, to]), "loss": \(conditions.loss?.rate ?? 0), \
+                    "latency": \([latency.minimum.microseconds, latency.maximum.microseconds]), \
+                    "length": \(trace?.length ?? 1), "times": \(trace?.times ?? []), \
+                    "latencies": \(trace?.latencies.map { $0 ?? -1 } ?? [])}
+                    """)
+            }
+        }
+        return isNeeded ? "[" + links.joined(separator: ",\n") + "]\n" : nil
+    }
+
+    /// The arguments that refer to single members, by index.
+    private static func siteArguments(_ settings: Settings) -> [String] {
+        var result = settings.priorities.map { "--priority=\($0)" }
+        result += settings.writerSites.indices.map { "--home=\(settings.home(ofClient: $0))" }
+        if let leader = settings.firstLeader { result.append("--leader=\(leader)") }
+        if settings.fault.site != nil {
+            result += settings.victims(leader: 0, others: []).map { "--site-member=\($0)" }
+        }
+        return result
+    }
 
     private static func arguments(
         _ settings: Settings, _ seeds: ClosedRange<UInt64>
@@ -63,10 +115,9 @@ extension LabRun {
         func seconds(_ span: Span) -> String { Decimal.text(thousandths: span.microseconds / 1000) }
         let heartbeat = settings.heartbeatSpan
         let normalWait = Span(
-            microseconds: 20 * settings.requestInterval.microseconds + 4 * heartbeat.microseconds)
+            microseconds: 20 * (settings.requestInterval.microseconds + settings.siteLatencyMax) + 4
+                * heartbeat.microseconds)
         var result = [
-            "python3", "Lab/Processes/trials.py",
-            "--martlet", System.environmentVariable("MARTLET") ?? ".build/release/martlet",
             "--members", String(settings.members),
             "--seeds", "\(seeds.lowerBound)..\(seeds.upperBound)",
             "--target", settings.fault.target.rawValue, "--clients", String(settings.clients),
@@ -80,13 +131,7 @@ extension LabRun {
             result.append("--flag=--election-timeout=\(settings.timeout.microseconds / 1000)")
         }
         result += (settings.detector?.serverFlags ?? []).map { "--flag=\($0)" }
-        result += [
-            "--warmup", seconds(settings.warmup), "--loss",
-            "\(settings.conditions.loss?.rate ?? 0)",
-        ]
-        if settings.latency.minimum >= injectedLatencyMin {
-            result += ["--way", String(settings.latency.mean.microseconds)]
-        }
+        result += ["--warmup", seconds(settings.warmup)]
         if let duration = settings.fault.duration { result += ["--lasts", seconds(duration)] }
         switch settings.fault.kind {
         case .disk, .replace, .hub:

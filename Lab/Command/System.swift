@@ -125,6 +125,15 @@ package enum System {
         return status & 0x7F == 0 ? status >> 8 & 0xFF : 128 + (status & 0x7F)
     }
 
+    static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+
+    /// The parent of the directory that contains this executable, such as `/usr`.
+    static var installationPrefix: String {
+        guard let resolved = realpath("/proc/self/exe", nil) else { return "" }
+        defer { free(resolved) }
+        return String(cString: resolved).split(separator: "/").dropLast(2).map { "/" + $0 }.joined()
+    }
+
     static func environmentVariable(_ name: String) -> String? {
         getenv(name).map { String(cString: $0) }
     }

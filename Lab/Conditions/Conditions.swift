@@ -56,7 +56,7 @@ package struct Conditions: Sendable, Equatable {
     static let names = ["tail", "loss", "retransmit", "ramp", "stalls", "trace"]
 
     /// Whether messages are delayed or lost.
-    package var affectsNetwork: Bool { tail != nil || loss != nil || ramp != nil || trace != nil }
+    var affectsNetwork: Bool { tail != nil || loss != nil || ramp != nil || trace != nil }
 
     /// Converts a sampled duration to an integer, clamped between 1 microsecond and 1 day.
     static func microseconds(_ value: Double) -> Int { Int(min(max(value, 1), 86_400e6)) }

@@ -12,6 +12,8 @@ struct LatencyTrace: Sendable, Equatable {
     private(set) var latencies: [Int?] = []
     /// The period with which the trace repeats, in microseconds.
     private(set) var length = 0
+    /// The median of `latencies`, without the losses.
+    private(set) var median = 0
     private let columnNames: String
 
     /// The one-way latency at a time; nil if messages are lost then.
@@ -27,7 +29,7 @@ struct LatencyTrace: Sendable, Equatable {
         return
             "columns \(columnNames), "
             + "\(times.count) samples over \(text(length / 1000)) s, \(times.count - known.count) lost, "
-            + "one-way latency: median \(text(known[known.count / 2])) ms, maximum \(text(known[known.count - 1])) ms"
+            + "one-way latency: median \(text(median)) ms, maximum \(text(known[known.count - 1])) ms"
     }
 
     /// Parses the text of a CSV file; errors include the line number.
@@ -51,6 +53,8 @@ struct LatencyTrace: Sendable, Equatable {
         }
         times = samples.map { Int(($0.time - first).rounded()) }
         latencies = samples.map(\.latency)
+        let known = latencies.compactMap { $0 }.sorted()
+        median = known[known.count / 2]
         let span = times[times.count - 1]
         // The last sample has no successor, so it holds for the mean interval between distinct times.
         length = span + max(1, span / zip(times, times.dropFirst()).count { $0 != $1 })

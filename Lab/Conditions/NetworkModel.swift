@@ -6,6 +6,8 @@ package import Raft
 /// The state of the links during one trial; both directions of a link share their outages and their trace.
 package struct NetworkModel {
     private struct Link {
+        let loss: Conditions.Loss?
+        let trace: LatencyTrace?
         var traceOffset: Int
         /// Current and future outages, in order; generated lazily as messages are sent.
         var outages: [Range<Int>] = []
@@ -31,9 +33,11 @@ package struct NetworkModel {
         hasDatagramHeartbeats = settings.detector?.usesDatagrams == true
         random = SeededGenerator(seed: seed)
         rampOffset = Int(random.next(below: UInt64(conditions.ramp?.period.microseconds ?? 1)))
-        for _ in 0..<Self.machinesMax * Self.machinesMax {
-            let offset = random.next(below: UInt64(conditions.trace?.length ?? 1))
-            links.append(Link(traceOffset: Int(offset)))
+        for link in 0..<Self.machinesMax * Self.machinesMax {
+            let own = settings.conditions(
+                from: link / Self.machinesMax, to: link % Self.machinesMax)
+            let offset = random.next(below: UInt64(own.trace?.length ?? 1))
+            links.append(Link(loss: own.loss, trace: own.trace, traceOffset: Int(offset)))
         }
     }
 
@@ -105,7 +109,7 @@ package struct NetworkModel {
     private mutating func attempt(on link: Int, at time: Int) -> Int? {
         guard !isLost(on: link, at: time) else { return nil }
         var delay = 0
-        if let trace = conditions.trace {
+        if let trace = links[link].trace {
             guard let recorded = trace.latency(at: time + links[link].traceOffset) else {
                 return nil
             }
@@ -125,7 +129,7 @@ package struct NetworkModel {
 
     /// Decides whether a message is lost; bursts follow Gilbert's model, with exponential up and down times.
     private mutating func isLost(on link: Int, at time: Int) -> Bool {
-        guard let loss = conditions.loss, loss.rate > 0 else { return false }
+        guard let loss = links[link].loss, loss.rate > 0 else { return false }
         guard let burst = loss.burst else { return random.unit() <= loss.rate }
         let outage = Double(burst.microseconds)
         while links[link].drawnUntil <= time {

@@ -32,7 +32,7 @@ extension CoreWorld {
     mutating func startClients() {
         for isWriter in [true, false] {
             for number in 0..<settings.clients {
-                let client = CoreClient(member: number % members.count, isWriter: isWriter)
+                let client = CoreClient(member: settings.home(ofClient: number), isWriter: isWriter)
                 clients.append(client)
                 let start = Int(
                     faultRandom.next(below: UInt64(settings.requestInterval.microseconds)))

@@ -37,7 +37,7 @@ extension CoreWorld {
 
     /// Schedules the results of a probe sent with a heartbeat.
     mutating func probe(from leader: Int, to follower: Int) {
-        let base = settings.latency.draw(&networkRandom) + settings.latency.draw(&networkRandom)
+        let base = drawLatency(from: leader, to: follower) + drawLatency(from: follower, to: leader)
         let getsResponse =
             reaches[leader][follower] && reaches[follower][leader] && members[follower].isUp
             && !members[follower].isPaused

@@ -6,9 +6,12 @@ import Raft
 extension CoreWorld {
     /// The microseconds before the fault, long enough for every member to learn the leader.
     private var warmUp: Int {
-        4 * settings.heartbeatSpan.microseconds + 20 * settings.latency.maximum.microseconds
+        4 * settings.heartbeatSpan.microseconds + 20 * latencyMax
             + 10 * settings.fsync.maximum.microseconds + clientWarmUp + settings.warmup.microseconds
     }
+
+    /// The one-way latency of the slowest link, in microseconds.
+    var latencyMax: Int { max(settings.latency.maximum.microseconds, settings.siteLatencyMax) }
 
     /// Extra warm-up in which clients measure their baseline latency.
     private var clientWarmUp: Int {
@@ -141,16 +144,7 @@ extension CoreWorld {
 
     /// The indexes of the members that the fault targets.
     var faultedMembers: [Int] {
-        guard let snapshot = record.fault else { return [] }
-        switch settings.fault.kind {
-        case .none, .links, .hub, .restarts, .replace: return []
-        default: break
-        }
-        return switch settings.fault.target {
-        case .leader: [snapshot.leader]
-        case .follower: Array(snapshot.others.prefix(1))
-        case .both: [snapshot.leader] + snapshot.others.prefix(1)
-        }
+        record.fault.map { settings.victims(leader: $0.leader, others: $0.others) } ?? []
     }
 
     private mutating func endFault() {
@@ -164,7 +158,7 @@ extension CoreWorld {
     }
 
     private mutating func cut(_ member: Int, out: Bool, into: Bool) {
-        for other in members.indices where other != member {
+        for other in members.indices where settings.separates(member, from: other) {
             if out { reaches[member][other] = false }
             if into { reaches[other][member] = false }
         }

@@ -108,7 +108,7 @@ extension CoreWorld {
         let writers = clients.indices.filter { clients[$0].isWriter }
         record.clients.fill(
             &trial, fault: fault.time, length: settings.length.microseconds,
-            writers: 0..<writers.count, timeline: &record.timeline)
+            writers: 0..<writers.count, sites: settings.writerSites, timeline: &record.timeline)
         trial.outcome = outcome(fault)
         return (trial, record.timeline, diagram)
     }
@@ -127,15 +127,22 @@ extension CoreWorld {
         return .never
     }
 
+    /// Whether a member is in a partitioned site, which may keep a quorum but cannot serve the clients outside.
+    private func isCutOff(_ member: Int) -> Bool {
+        settings.fault.site != nil && faultedMembers.contains(member)
+            && members.indices.contains { !reaches[member][$0] || !reaches[$0][member] }
+    }
+
     /// Proposes an entry on every running leader, and returns whether one commits in time.
     private mutating func acceptsWrites() -> Bool {
         let memberIndexes = members.indices.filter {
             members[$0].isUp && !members[$0].isPaused && members[$0].node.role == .leader
+                && !isCutOff($0)
         }
         for member in memberIndexes { deliver(member, .propose([[]])) }
         let wanted = memberIndexes.map { members[$0].node.last }
         let slowestDisk = settings.fsync.maximum.microseconds + (diskDelays.max() ?? 0)
-        let deadline = now + 10 * settings.latency.maximum.microseconds + 4 * slowestDisk + 100_000
+        let deadline = now + 10 * latencyMax + 4 * slowestDisk + 100_000
         while let time = events.nextTime, time <= deadline, let event = events.removeFirst() {
             now = time
             handle(event)

@@ -47,7 +47,7 @@ package struct CoreWorld {
         let memberIndexes = 0..<settings.members
         members = memberIndexes.map { CoreMember($0, settings, &root) }
         stallRandom = SeededGenerator(seed: root.next())
-        if settings.conditions.affectsNetwork {
+        if settings.affectsNetwork {
             network = NetworkModel(settings, seed: root.next())
         }
         reaches = memberIndexes.map { _ in memberIndexes.map { _ in true } }
@@ -63,8 +63,9 @@ package struct CoreWorld {
             schedule(member)
             scheduleStall(member)
         }
-        // A random member campaigns at once, so that the cluster has a leader before measurement begins.
-        deliver(Int(faultRandom.next(below: UInt64(members.count))), .campaign)
+        // A member campaigns at once, so that the cluster has a leader before measurement begins.
+        let anyMember = Int(faultRandom.next(below: UInt64(members.count)))
+        deliver(settings.firstLeader ?? anyMember, .campaign)
         events.add(at: faultTime(), .fault(.begin))
         startClients()
         while let time = events.nextTime, time <= endTime, !isOver, let event = events.removeFirst()
@@ -195,7 +196,7 @@ package struct CoreWorld {
         }
         let time =
             delivery == .datagram
-            ? now + settings.latency.draw(&networkRandom) + delay
+            ? now + drawLatency(from: from, to: to) + delay
             : arrival(from: from, to: to, delay: delay)
         diagram?.sent(message, at: now, arrives: reaches[from][to] ? time : nil)
         if reaches[from][to] { events.add(at: time, .message(message)) }
@@ -208,9 +209,13 @@ package struct CoreWorld {
     }
 
     private mutating func arrival(from: Int, to: Int, delay: Int) -> Int {
-        let time = max(arrivals[from][to], now + settings.latency.draw(&networkRandom) + delay)
+        let time = max(arrivals[from][to], now + delay + drawLatency(from: from, to: to))
         arrivals[from][to] = time
         return time
+    }
+
+    mutating func drawLatency(from: Int, to: Int) -> Int {
+        settings.latency(from: from, to: to).draw(&networkRandom)
     }
 
     /// Starts writing the queued saves if the disk is idle.

@@ -24,6 +24,14 @@ package struct Experiment: Sendable {
     var columns: [Column] {
         let hasWarmup = series.contains { $0.settings.warmup > .zero }
         return Column.allCases.filter { hasWarmup || ($0 != .spurious && $0 != .heartbeats) }
+            + latencyColumns
+    }
+
+    /// The write latency of each site that has a client in any series.
+    var latencyColumns: [Column] {
+        var seen: Set<String> = []
+        return series.flatMap(\.settings.writerSites).filter { seen.insert($0).inserted }
+            .map(Column.writeLatency)
     }
 
     /// Finds the detectors and reads the traces that the series name.
@@ -34,12 +42,18 @@ package struct Experiment: Sendable {
         readTrace: (_ path: String) throws(LabError) -> LatencyTrace
     ) throws(LabError) {
         var traces: [String: LatencyTrace] = [:]
+        func load(_ conditions: inout Conditions) throws(LabError) {
+            guard let path = conditions.tracePath else { return }
+            if traces[path] == nil { traces[path] = try readTrace(path) }
+            conditions.trace = traces[path]
+        }
         for index in series.indices {
             let settings = series[index].settings
             try series[index].settings.detector?.resolve(among: detectors, settings)
-            guard let path = settings.conditions.tracePath else { continue }
-            if traces[path] == nil { traces[path] = try readTrace(path) }
-            series[index].settings.conditions.trace = traces[path]
+            try load(&series[index].settings.conditions)
+            for link in settings.sites.links.indices {
+                try load(&series[index].settings.sites.links[link].conditions)
+            }
         }
     }
 

@@ -209,7 +209,24 @@ package struct ExperimentParser {
         } else if experiment.shownColumns.isEmpty {
             experiment.shownColumns = defaultColumns
         }
+        try checkSiteNames()
+        experiment.shownColumns += experiment.latencyColumns.filter {
+            !experiment.shownColumns.contains($0)
+        }
         return experiment
+    }
+
+    /// Throws if a link or a column names a site that no series has, which is probably a typo.
+    private func checkSiteNames() throws(LabError) {
+        let sites = experiment.series.map(\.settings.sites)
+        let linked = Set(sites.flatMap(\.links).flatMap(\.ends))
+        if let unknown = linked.subtracting(sites.flatMap(\.members)).min() {
+            throw LabError("\(file): a link names \"\(unknown)\", where \"sites\" places no member")
+        }
+        for case .writeLatency(let site) in experiment.shownColumns + defaultColumns
+        where !experiment.latencyColumns.contains(.writeLatency(site: site)) {
+            throw LabError("\(file): no client is in site \"\(site)\", so it has no write latency")
+        }
     }
 
     /// The columns that expectations refer to, or else `led`, which every world measures.

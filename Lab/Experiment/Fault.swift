@@ -7,6 +7,7 @@
 //   fault disk +100ms leader for 10s
 //   fault links 011/101/110 for 1m
 //   fault hub 2
+//   fault power site east
 
 import Raft
 
@@ -60,6 +61,8 @@ package struct Fault: Hashable, Sendable {
 
     package var kind = Kind.kill
     package var target = Target.leader
+    /// The site whose members are all targeted, in place of `target`.
+    package var site: String?
     package var timing = Timing.random
     /// The time until the fault is healed, nil for never; for `restarts`, each member's downtime, nil for 1 s.
     package var duration: Span?
@@ -84,6 +87,11 @@ package struct Fault: Hashable, Sendable {
                 }
                 target = hasTarget ? .both : named
                 hasTarget = true
+            case "site":
+                guard site == nil, let name = rest.popFirst() else {
+                    throw LabError("a fault takes one site, as in: power site east")
+                }
+                site = String(name)
             case "and" where hasTarget: continue
             case "after", "at":
                 guard rest.popFirst() == "heartbeat" else {
@@ -103,6 +111,14 @@ package struct Fault: Hashable, Sendable {
         if kind == .move, target != .leader {
             throw LabError("only the leader can transfer leadership")
         }
+        switch kind {
+        case .kill, .power, .stop, .cut, .deaf, .mute, .disk:
+            guard site == nil || !hasTarget else {
+                throw LabError("a fault targets either a site or members, not both")
+            }
+        default:
+            guard site == nil else { throw LabError("\"\(words[0])\" cannot target a site") }
+        }
         if kind == .replace, hasTarget {
             throw LabError("\"replace\" takes no target: it picks any member")
         }
@@ -111,7 +127,8 @@ package struct Fault: Hashable, Sendable {
     private static let usage =
         "kill, power, stop 5s, cut, cut-inbound, cut-outbound, disk +100ms, transfer, restarts, replace, "
         + "links 011/101/110, hub 2 or none; "
-        + "then leader, follower or both with \"and\"; then \"after heartbeat\" or \"at heartbeat\"; then \"for 10s\""
+        + "then leader, follower, both with \"and\", or site NAME; "
+        + "then \"after heartbeat\" or \"at heartbeat\"; then \"for 10s\""
 
     private static func readKind(
         _ rest: inout ArraySlice<Substring>, duration: inout Span?

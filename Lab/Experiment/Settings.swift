@@ -14,9 +14,12 @@ package enum WorldKind: String, Sendable, CaseIterable {
 /// The cluster, environment and fault of one series of trials.
 package struct Settings: Sendable, Equatable {
     package var world = WorldKind.core
+    /// Whether world `processes` runs etcd in place of Martlet.
+    var runsEtcd = false
     /// The number of voting members.
     package var members = 3
-    /// The one-way network latency between members.
+    package var sites = Sites()
+    /// The one-way network latency between members, unless a link between their sites has its own.
     package var latency = SpanRange(Span(microseconds: 45), Span(microseconds: 55))
     /// The time to make a save durable.
     package var fsync = SpanRange(Span(microseconds: 900), Span(microseconds: 1100))
@@ -87,7 +90,7 @@ package struct Settings: Sendable, Equatable {
             "world", "members", "latency", "fsync", "tick", "heartbeat", "timeout", "detection",
             "prevote",
             "checkquorum", "logs", "fault", "clients", "reads", "pace", "length", "detector",
-            "warmup", "priorities",
+            "warmup", "priorities", "sites", "link", "leader", "program",
         ] + Conditions.names
 
     /// Applies one setting of an experiment file.
@@ -96,6 +99,7 @@ package struct Settings: Sendable, Equatable {
         case "latency": latency = try SpanRange(words)
         case "fsync": fsync = try SpanRange(words)
         case "fault": fault = try Fault(words)
+        case "link": try sites.setLink(words)
         case _ where Conditions.names.contains(String(name)): try conditions.set(name, words)
         default:
             guard words.count == 1, let word = words.first else {
@@ -119,7 +123,16 @@ package struct Settings: Sendable, Equatable {
         case "prevote": preVote = try Self.choice(word, of: Self.switches)
         case "checkquorum": checkQuorum = try Self.choice(word, of: Self.switches)
         case "logs": logsDiffer = try Self.choice(word, of: [("equal", false), ("differ", true)])
-        case "clients": clients = try Self.count(word, 0...100)
+        case "clients":
+            sites.clients = word.first?.isLetter == true ? try Sites.names(word) : []
+            clients = try Self.count(
+                sites.clients.isEmpty ? word : "\(sites.clients.count)", 0...100)
+        case "sites":
+            sites.members = try Sites.names(word)
+            members = sites.members.count
+            guard members <= 9 else { throw LabError("\"sites\" places at most 9 members") }
+        case "leader": sites.leader = String(word)
+        case "program": runsEtcd = try Self.choice(word, of: [("martlet", false), ("etcd", true)])
         case "reads":
             readsByLease = try Self.choice(word, of: [("quorum", false), ("lease", true)])
         case "detector": detector = try DetectorChoice(word)
@@ -198,21 +211,13 @@ package struct Settings: Sendable, Equatable {
         guard detector == nil || detection == nil else {
             throw LabError("\"detector\" replaces \"detection\"; set only one of them")
         }
-        guard priorities.isEmpty || world == .server && priorities.count == members else {
+        guard priorities.isEmpty || world != .core && priorities.count == members else {
             throw LabError(
-                "\"priorities\" needs world server, and one number for each of the \(members) members"
+                "\"priorities\" needs world server or processes, and one number for each of the \(members) members"
             )
         }
-        var supported = Conditions()
-        supported.loss = conditions.loss.map { Conditions.Loss(rate: $0.rate, burst: nil) }
-        guard
-            world != .processes
-                || conditions == supported && (detector == nil || detector?.serverFlags != nil)
-        else {
-            throw LabError(
-                "world processes supports only the detectors martlet and quorum, and of the conditions only loss "
-                    + "without bursts")
-        }
+        try checkSites()
+        try checkProcesses()
         guard fault.kind != .replace || world == .server && members > 2 else {
             throw LabError(
                 "\"replace\" needs world server and at least 3 members"
@@ -234,5 +239,30 @@ package struct Settings: Sendable, Equatable {
             throw LabError("\"pace\" must be greater than 0")
         }
         guard length > .zero else { throw LabError("\"length\" must be greater than 0") }
+    }
+
+    /// Throws for settings that real processes cannot run with, or that only they can.
+    private func checkProcesses() throws(LabError) {
+        guard
+            !runsEtcd
+                || world == .processes && detection == nil && detector == nil && priorities.isEmpty
+        else {
+            throw LabError(
+                "\"program etcd\" needs world processes, and etcd has no detection, detector or priorities"
+            )
+        }
+        guard world == .processes else { return }
+        var supported = Conditions()
+        supported.loss = conditions.loss
+        supported.tracePath = conditions.tracePath
+        supported.trace = conditions.trace
+        let losses = [conditions.loss] + sites.links.map(\.conditions.loss)
+        guard conditions == supported, losses.allSatisfy({ $0?.burst == nil }),
+            detector == nil || detector?.serverFlags != nil
+        else {
+            throw LabError(
+                "world processes supports only the detectors martlet and quorum, and of the conditions only traces "
+                    + "and loss without bursts")
+        }
     }
 }

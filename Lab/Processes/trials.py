@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """trials.py: trials of the failover lab with real members: world `processes`.
 
-`martlet-lab` runs it, by Tests/Conformance/as_root.sh, and makes the columns of what it prints: a line for each
+`martlet-lab` runs it, by as_root.sh, and makes the columns of what it prints: a line for each
 answer that a client got. Each trial has a new cluster, every member in a network namespace of its own.
-Belongs here: processes, faults, clients. Never here: figures (Lab/Results). Standard library only.
+Belongs here: processes, faults, clients. Never here: figures (Lab/Results), latency and loss (relay.py).
+Standard library only.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from pathlib import Path
 from launch.flags import initial_cluster, member_flags
 from launch.network import Network
 from launch.processes import Failure, Process, wait_until
+from relay import Relay
 
 CLIENT_PORT, PEER_PORT = 2379, 2380
 START_SECONDS = 60.0
@@ -48,14 +50,14 @@ class Member:
         self.given, self.network, self.folder = given, network, folder / self.name
         self.process: subprocess.Popen[bytes] | None = None
         self.takes_calls = False
-        if given.way:
-            self.run("tc", "qdisc", "add", "dev", "eth0", "root", "netem", "delay", f"{given.way}us")
 
     def start(self, members: list[Member]) -> None:
         cluster = initial_cluster((one.name, f"http://{one.host}:{PEER_PORT}") for one in members)
         own = f"http://{self.host}"
         flags = member_flags(self.name, self.folder, f"{own}:{CLIENT_PORT}", f"{own}:{PEER_PORT}", cluster=cluster)
-        command = [*self.network.launcher(self.place), self.given.martlet, *flags, *self.given.flag]
+        if self.given.priority:
+            flags.append(f"--martlet-leader-priority={self.given.priority[self.place]}")
+        command = [*self.network.launcher(self.place), self.given.program, *flags, *self.given.flag]
         # The threads that restart members end before them.
         self.process = Process(command, Path(f"{self.folder}.log"), has_session=False, is_tied=False).start().child
         self.takes_calls = True
@@ -64,11 +66,8 @@ class Member:
         """Runs a command in its network."""
         subprocess.run([*self.network.launcher(self.place), *command], check=True)
 
-    def lose_packets(self, members: list[Member]) -> None:
-        """Drops packets from other members at random."""
-        sources = ", ".join(one.host for one in members)
-        rule = f"ip saddr {{ {sources} }} numgen random mod 1000000 < {round(self.given.loss * 1e6)} drop"
-        self.run("nft", f"table ip lab {{ chain input {{ type filter hook input priority 0; {rule}; }}; }}")
+    def transfer_leadership(self, target: Member) -> None:
+        Connection(self).ask("/v3/maintenance/transfer-leadership", {"targetID": str(target.status()[0])})
 
     def send(self, number: signal.Signals) -> None:
         if self.process:
@@ -111,6 +110,7 @@ class Trial:
         self.folder = Path(tempfile.mkdtemp(prefix="martlet-lab-"))
         self.network = Network()
         self.members = [Member(given, self.network, self.folder) for _ in range(given.members)]
+        self.relay = Relay(self.network, given.links, seed) if given.links else None
         self.hit: list[Member] = []
         self.is_over = False
         self.healing: threading.Timer | None = None
@@ -122,11 +122,10 @@ class Trial:
         try:
             for member in self.members:
                 member.start(self.members)
-            leader, term = self.await_leader()
+            leader, term = self.await_leader(self.given.leader)
             threads = self.clients()
-            if self.given.loss:
-                for member in self.members:
-                    member.lose_packets(self.members)
+            if self.relay:
+                self.relay.begin_losses()
             if self.given.warmup:
                 first = term
                 time.sleep(self.given.warmup)
@@ -144,12 +143,15 @@ class Trial:
         finally:
             self.close()
 
-    def await_leader(self) -> tuple[Member, int]:
+    def await_leader(self, wanted: int | None = None) -> tuple[Member, int]:
+        """Waits until all members follow one leader, and transfers the leadership if that is not `wanted`."""
         def agreed() -> tuple[Member, int] | None:
             states = [member.status() for member in self.members]
             if states[0][1] and len({state[1:] for state in states}) == 1:
                 place = [state[0] for state in states].index(states[0][1])
-                return self.members[place], states[0][2]
+                if wanted in (None, place):
+                    return self.members[place], states[0][2]
+                self.members[place].transfer_leadership(self.members[wanted])
             return None
         try:
             return wait_until(agreed, "a leader", START_SECONDS, ignoring=(OSError, http.client.HTTPException))
@@ -163,15 +165,15 @@ class Trial:
         hit: list[Member] = []
         if kind not in ("none", "ways", "restarts"):
             hit = {"leader": [leader], "follower": others[:1], "both": [leader, *others[:1]]}[target]
+        site = [self.members[place] for place in self.given.site_member]
+        hit = site or hit
+        outside = [member for member in self.members if member not in site]
         ways: list[tuple[Member, Member]] = []
         for member in hit:
             if kind in ("cut", "mute"):
-                ways += [(member, other) for other in self.members]
+                ways += [(member, other) for other in outside]
             if kind in ("cut", "deaf"):
-                ways += [(other, member) for other in self.members]
-            if kind == "power":
-                # All at one moment, as a machine goes: nobody gets a last word.
-                member.run("ip", "link", "set", "eth0", "down")
+                ways += [(other, member) for other in outside]
         if kind == "ways":
             order = [leader, *others]
             ways = [(one, other) for one, row in zip(order, self.given.ways.split("/"))
@@ -179,16 +181,18 @@ class Trial:
         self.cut(ways)
         self.lines.append(f"fault {now()}")
         self.hit = hit
+        # Taking a link down is slow, so hosts that fail are paused first: all at one moment, and without a last word.
         for member in hit:
-            if kind in ("kill", "power"):
+            if kind in ("kill", "power", "stop"):
+                member.send(signal.SIGKILL if kind == "kill" else signal.SIGSTOP)
+        for member in hit:
+            if kind == "power":
+                member.run("ip", "link", "set", "eth0", "down")
                 member.send(signal.SIGKILL)
-            if kind == "stop":
-                member.send(signal.SIGSTOP)
         self.move_clients()
         threading.Thread(target=self.probe, daemon=True).start()
         if kind == "move":
-            Connection(leader).ask(
-                "/v3/maintenance/transfer-leadership", {"targetID": str(others[0].status()[0])})
+            leader.transfer_leadership(others[0])
         if kind == "restarts":
             threading.Thread(target=self.restart_all, daemon=True).start()
         if self.given.lasts and kind != "restarts":
@@ -280,10 +284,12 @@ class Trial:
     def work(self, number: int, kind: str) -> None:
         """One request at a time, beside a member that the fault leaves alone."""
         place = number
+        homes = self.given.home
+        home = self.members[homes[number % len(homes)]] if homes else None
         key = base64.b64encode(f"client{number}".encode()).decode()
         while not self.is_over:
             members = self.reachable()
-            member = members[place % len(members)]
+            member = home if home in members else members[place % len(members)]
             if number not in self.connections or self.connections[number].member is not member:
                 self.connections[number] = Connection(member)
             began = now()
@@ -356,25 +362,34 @@ class Trial:
             member.send(signal.SIGKILL)
             if member.process:
                 member.process.wait()
-        self.network.close()
-        shutil.rmtree(self.folder, ignore_errors=True)
+        try:
+            if self.relay:
+                self.relay.close()
+        finally:
+            self.network.close()
+            shutil.rmtree(self.folder, ignore_errors=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser()
-    parser.add_argument("--martlet", required=True)
+    parser.add_argument("--program", required=True, help="martlet or etcd")
     parser.add_argument("--members", type=int, required=True)
     parser.add_argument("--seeds", required=True)
     parser.add_argument("--fault", required=True)
     parser.add_argument("--target", required=True)
     parser.add_argument("--ways", default="")
-    parser.add_argument("--way", type=int, default=0, help="microseconds one way")
+    parser.add_argument("--links", type=Path, help="the file for the relay")
+    parser.add_argument("--leader", type=int, help="the member that leads first")
+    parser.add_argument("--priority", type=int, action="append", default=[], help="of each member")
+    parser.add_argument("--home", type=int, action="append", default=[], help="the member of each writer and reader")
+    parser.add_argument("--site-member", type=int, action="append", default=[], help="in place of --target")
     parser.add_argument("--clients", type=int, required=True)
     for seconds in ("lasts", "pace", "length", "heartbeat", "usual", "warmup"):
         parser.add_argument(f"--{seconds}", type=float, default=0)
-    parser.add_argument("--loss", type=float, default=0, help="share of the packets between members")
     parser.add_argument("--flag", action="append", default=[], help="for the members")
     given = parser.parse_args()
+    if not shutil.which(given.program):
+        raise SystemExit(f"cannot run {given.program}; set MARTLET, or ETCD for \"program etcd\", to the binary's path")
     first, last = map(int, given.seeds.split(".."))
     for seed in range(first, last + 1):
         trial = Trial(given, seed)

@@ -26,8 +26,10 @@ package struct ClientLog: Sendable {
     }
 
     /// Fills in the client-side columns and the timeline for the `length` microseconds after the time `fault`.
+    ///
+    /// - Parameter sites: the site of each of the `writers`; empty without sites.
     package func fill(
-        _ trial: inout Trial, fault: Int, length: Int, writers: Range<Int>,
+        _ trial: inout Trial, fault: Int, length: Int, writers: Range<Int>, sites: [String] = [],
         timeline: inout Timeline?
     ) {
         for kind in [Column.write, .read, .watch, .keepalive] {
@@ -40,6 +42,12 @@ package struct ClientLog: Sendable {
         }
         timeline?.endTrial()
         guard !writers.isEmpty else { return }
+        // One write per trial makes the samples independent, so that quantiles over trials are those of writes. It is
+        // not the last write, because the wait after a slow one is shorter, and the fault less likely to fall into it.
+        for (client, site) in zip(writers, sites) {
+            let write = responses.filter { $0.client == client && $0.ended < fault }.dropLast().last
+            trial[.writeLatency(site: site)] = write.map { $0.ended - $0.began }
+        }
         var longest = 0
         var unwritable = 0
         for client in writers {

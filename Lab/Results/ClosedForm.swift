@@ -28,7 +28,8 @@ package struct ClosedForm: Sendable {
         guard isLeaderDown, !hasDisconnectHint, settings.fault.target == .leader,
             settings.fault.duration == nil,
             !settings.logsDiffer, settings.detection == nil, settings.members > 2,
-            settings.jitter > .zero, settings.detector == nil, settings.conditions == Conditions()
+            settings.jitter > .zero, settings.detector == nil, settings.conditions == Conditions(),
+            settings.sites == Sites()
         else { return nil }
         let followers = settings.members - 1
         let votes = settings.members / 2

@@ -14,7 +14,7 @@ package enum Outcome: String, Sendable, CaseIterable {
 }
 
 /// A per-trial metric; times are measured from the fault.
-package enum Column: String, Sendable, CaseIterable {
+package enum Column: Hashable, Sendable, CaseIterable {
     /// Time until a member campaigns or the leader steps down.
     case noticed
     /// Time until a leader is elected in a later term.
@@ -47,6 +47,32 @@ package enum Column: String, Sendable, CaseIterable {
     case spurious
     /// Heartbeats sent during the warm-up.
     case heartbeats
+    /// The duration of one write by a client in this site, shortly before the fault.
+    case writeLatency(site: String)
+
+    /// The columns that do not depend on sites, in the order of trials.csv.
+    package static let allCases: [Column] = [
+        .noticed, .led, .committed, .write, .read, .watch, .keepalive, .gap, .unwritable, .settled,
+        .terms, .candidacies, .splits, .spurious, .heartbeats,
+    ]
+
+    private static let names = Dictionary(uniqueKeysWithValues: allCases.map { ($0.rawValue, $0) })
+    private static let latencyPrefix = "latency@"
+
+    /// The column's name in experiment files and results.
+    package var rawValue: String {
+        if case .writeLatency(let site) = self { Self.latencyPrefix + site } else { "\(self)" }
+    }
+
+    package init?(rawValue: String) {
+        if rawValue.hasPrefix(Self.latencyPrefix) {
+            self = .writeLatency(site: String(rawValue.dropFirst(Self.latencyPrefix.count)))
+        } else if let column = Self.names[rawValue] {
+            self = column
+        } else {
+            return nil
+        }
+    }
 
     package enum Unit: Sendable {
         /// Microseconds, written as milliseconds.

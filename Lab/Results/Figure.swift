@@ -64,7 +64,8 @@ package struct Figure {
     private static func unit(_ column: Column) -> Double { column.unit == .count ? 1 : 1000 }
 
     private func name(_ column: Column) -> String {
-        switch column.unit {
+        if case .writeLatency(let site) = column { return "write latency in \(site), ms" }
+        return switch column.unit {
         case .time: "\(column), ms since the fault"
         case .share: "\(column), %"
         case .count: column.rawValue

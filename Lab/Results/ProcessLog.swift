@@ -52,7 +52,7 @@ package struct ProcessLog {
             trial[.terms] = entry.elections.last?.terms ?? 0
             entry.clients.fill(
                 &trial, fault: entry.fault, length: length, writers: 0..<settings.clients,
-                timeline: &timeline)
+                sites: settings.writerSites, timeline: &timeline)
             let isLate = trial[.settled].map { $0 > length * 3 / 4 } ?? false
             trial.outcome =
                 entry.elections.count > 1 && isLate

@@ -5,23 +5,18 @@
 package struct Trial: Sendable, Equatable {
     package var seed: UInt64
     package var outcome: Outcome
-    /// The measurements, indexed like `Column.allCases`; nil where there was nothing to measure.
-    private var values: [Int?]
+    /// The measurements; a column is absent if there was nothing to measure.
+    private var values: [Column: Int] = [:]
 
     package init(seed: UInt64, outcome: Outcome = .never) {
         self.seed = seed
         self.outcome = outcome
-        values = Column.allCases.map { _ in nil }
     }
 
     /// The value of a column, in microseconds, thousandths of a percent or a count (see `Column.Unit`).
     package subscript(column: Column) -> Int? {
-        get { values[Self.columnIndex(column)] }
-        set { values[Self.columnIndex(column)] = newValue }
-    }
-
-    private static func columnIndex(_ column: Column) -> Int {
-        Column.allCases.firstIndex(of: column) ?? 0
+        get { values[column] }
+        set { values[column] = newValue }
     }
 }
 

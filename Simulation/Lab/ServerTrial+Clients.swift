@@ -27,7 +27,7 @@ extension ServerTrial {
         guard clientCount > 0 else { return }
         for kind in [Column.write, .read] {
             for number in 0..<clientCount {
-                clients.append(LabClient(kind: kind, machine: number % world.nodes.count))
+                clients.append(LabClient(kind: kind, machine: settings.home(ofClient: number)))
             }
         }
         for client in clients.indices {

@@ -8,7 +8,7 @@ import Raft
 
 extension ServerTrial {
     func beginConditions() {
-        if settings.conditions.affectsNetwork {
+        if settings.affectsNetwork {
             world.network.model = NetworkModel(settings, seed: stallRandom.next())
         }
         world.network.onHeartbeat = { [unowned self] leader, follower in

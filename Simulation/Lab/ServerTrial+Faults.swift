@@ -9,15 +9,8 @@ import Raft
 
 extension ServerTrial {
     private func victims(_ fault: Fault) -> [SimulatedNode] {
-        switch settings.fault.kind {
-        case .none, .links, .hub, .restarts, .replace: return []
-        default: break
-        }
-        return switch settings.fault.target {
-        case .leader: [fault.leader]
-        case .follower: Array(fault.others.prefix(1))
-        case .both: [fault.leader] + fault.others.prefix(1)
-        }
+        settings.victims(leader: fault.leader.machine, others: fault.others.map(\.machine))
+            .map { world.nodes[$0] }
     }
 
     /// The running members that the fault does not affect, or all members if there are none.
@@ -45,12 +38,7 @@ extension ServerTrial {
         case .mute: cut(victims, out: true, into: false)
         case .disk(let delay):
             for node in victims { node.disk.faults.syncMicroseconds += UInt64(delay.microseconds) }
-        case .move:
-            guard let target = fault.others.first else { return }
-            let request = MoveLeaderRequest(targetID: target.identity.member.rawValue)
-            world.clients.ask(
-                fault.leader.machine, .moveLeader, request.encoded(), timeout: .seconds(5)
-            ) { _ in }
+        case .move: if let target = fault.others.first { transfer(from: fault.leader, to: target) }
         case .replace: world.clients.operators.loseMachine()
         case .restarts: restart(world.nodes[...])
         case .links(let rows):
@@ -64,6 +52,13 @@ extension ServerTrial {
         }
         moveClients()
         probe()
+    }
+
+    func transfer(from leader: SimulatedNode, to target: SimulatedNode) {
+        let request = MoveLeaderRequest(targetID: target.identity.member.rawValue)
+        world.clients.ask(leader.machine, .moveLeader, request.encoded(), timeout: .seconds(5)) {
+            _ in
+        }
     }
 
     private func end(_ victims: [SimulatedNode]) {
@@ -83,7 +78,7 @@ extension ServerTrial {
 
     private func cut(_ victims: [SimulatedNode], out: Bool, into: Bool) {
         for node in victims {
-            for other in world.nodes where other !== node {
+            for other in world.nodes where settings.separates(node.machine, from: other.machine) {
                 if out { world.network.block(from: node.machine, to: other.machine, resets: false) }
                 if into {
                     world.network.block(from: other.machine, to: node.machine, resets: false)

@@ -86,22 +86,22 @@ package final class ServerTrial {
         world.bootstrap()
         for from in world.nodes.indices {
             for to in world.nodes.indices where from != to {
+                let range = settings.latency(from: from, to: to)
                 let latency = world.faultRandom.within(
-                    UInt64(
-                        settings.latency.minimum.microseconds)...UInt64(
-                            settings.latency.maximum.microseconds)
-                )
+                    UInt64(range.minimum.microseconds)...UInt64(range.maximum.microseconds))
                 world.network.delays[Network.pathIndex(from, to)] =
                     latency - min(latency, Network.latencyMin)
             }
         }
         world.run(until: world.now.after(microseconds: .seconds(60))) { [self] in hasLeader }
-        guard hasLeader else { return (trial, timeline) }
+        guard hasLeader, placeLeader() else { return (trial, timeline) }
         beginClients()
         beginConditions()
         warmUp(&trial)
         let heartbeat = UInt64(settings.heartbeatSpan.microseconds)
-        let usual = UInt64(settings.requestInterval.microseconds) * 20 + 4 * heartbeat
+        let usual =
+            UInt64(settings.requestInterval.microseconds + settings.siteLatencyMax) * 20 + 4
+            * heartbeat
         wait(usual + world.faultRandom.within(0...heartbeat))
         world.run(until: world.now.after(microseconds: .seconds(60))) { [self] in hasLeader }
         guard let leader = world.clients.operators.leader, let raft = leader.process?.replica.node
@@ -115,9 +115,20 @@ package final class ServerTrial {
         fill(&trial, fault)
         log.fill(
             &trial, fault: Int(fault.time.microseconds), length: settings.length.microseconds,
-            writers: 0..<clientCount, timeline: &timeline)
+            writers: 0..<clientCount, sites: settings.writerSites, timeline: &timeline)
         trial.outcome = outcome(fault)
         return (trial, timeline)
+    }
+
+    /// Transfers the leadership to the experiment's first leader, if it has one; returns false if that fails.
+    private func placeLeader() -> Bool {
+        guard let wanted = settings.firstLeader.map({ world.nodes[$0] }) else { return true }
+        let isPlaced = { [self] in hasLeader && world.clients.operators.leader === wanted }
+        for _ in 0..<10 where !isPlaced() {
+            if let leader = world.clients.operators.leader { transfer(from: leader, to: wanted) }
+            world.run(until: world.now.after(microseconds: .seconds(5))) { isPlaced() }
+        }
+        return isPlaced()
     }
 
     /// Runs the warm-up before the fault, and counts the new terms and the heartbeats in it.

@@ -83,7 +83,7 @@ class Network:
         """A namespace more; its number, counting from 0."""
         node = self.nodes
         self.nodes += 1
-        name, outside = self.name(node), f"mt{self.number}v{node}"
+        name, outside = self.name(node), self.port(node)
         _ip("netns", "add", name)
         _ip("link", "add", outside, "type", "veth", "peer", "name", "eth0", "netns", name)
         _ip("link", "set", outside, "master", self.bridge, "up")
@@ -98,6 +98,10 @@ class Network:
 
     def name(self, node: int) -> str:
         return f"mt{self.number}-{node}"
+
+    def port(self, node: int) -> str:
+        """The bridge's end of the node's link."""
+        return f"mt{self.number}v{node}"
 
     def host(self, node: int) -> str:
         return f"198.18.{self.number}.{node + 1}"
@@ -125,7 +129,7 @@ class Network:
         self.unplugged.add(node)
 
     def _plug(self, node: int, state: str) -> None:
-        _ip("link", "set", f"mt{self.number}v{node}", state)
+        _ip("link", "set", self.port(node), state)
 
     def slow(self, node: int, megabits: int) -> None:
         """All that the node sends shares so many Mbit/s, until `heal`."""
@@ -139,7 +143,7 @@ class Network:
         self.slowed_inbound.add(node)
 
     def _inbound_queue(self, action: str, node: int, *kind: str) -> None:
-        subprocess.run(["tc", "qdisc", action, "dev", f"mt{self.number}v{node}", "root", *kind], check=True)
+        subprocess.run(["tc", "qdisc", action, "dev", self.port(node), "root", *kind], check=True)
 
     def _queue(self, action: str, node: int, *kind: str) -> None:
         _ip("netns", "exec", self.name(node), "tc", "qdisc", action, "dev", "eth0", "root", *kind)

@@ -1,0 +1,1 @@
+../../Tests/Conformance/as_root.sh
