@@ -1,6 +1,8 @@
 // Statistics.swift: statistics over many trials.
 // Belongs here: the statistics of one column. Never here: printing them (Summary.swift).
 
+import Glibc
+
 package enum Statistic: String, Sendable, CaseIterable {
     /// The share of trials without a value.
     case none
@@ -56,5 +58,29 @@ package struct Sample: Sendable {
             return values.isEmpty ? nil : values.reduce(0, +) / values.count
         default: return nil
         }
+    }
+
+    /// A 95% confidence interval for a quantile, between two order statistics; nil if there are too few trials.
+    ///
+    /// It assumes only that trials are independent. A bound is nil if it falls among the trials without a value.
+    func interval(_ statistic: Statistic) -> (lower: Int?, upper: Int?)? {
+        guard let rank = statistic.rank else { return nil }
+        let below = boundRank(share: Double(rank) / 1000)
+        let above = boundRank(share: Double(1000 - rank) / 1000)
+        guard below > 0, above > 0 else { return nil }
+        return (values.dropFirst(below - 1).first, values.dropFirst(count - above).first)
+    }
+
+    /// The maximum `k` such that the `k`-th smallest value exceeds the quantile `share` with at most 2.5% probability.
+    private func boundRank(share: Double) -> Int {
+        // The number of values below the quantile is binomial. Its first terms would underflow without logarithms.
+        var logarithm = Double(count) * log(1 - share)
+        var sum = 0.0
+        for below in 0..<count {
+            sum += exp(logarithm)
+            guard sum <= 0.025 else { return below }
+            logarithm += log(Double(count - below) / Double(below + 1) * share / (1 - share))
+        }
+        return count
     }
 }

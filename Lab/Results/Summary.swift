@@ -9,6 +9,8 @@ package struct Summary: Sendable {
 
     private let experiment: Experiment
     private let trials: [[Trial]]
+    /// Whether a series has too few trials for a confidence interval.
+    private var lacksInterval = false
 
     private static let statistics: [Statistic] = [.minimum, .mean, .median, .p90, .p99, .maximum]
 
@@ -16,6 +18,10 @@ package struct Summary: Sendable {
         self.experiment = experiment
         self.trials = trials
         for column in experiment.shownColumns { add(column) }
+        if lacksInterval {
+            text +=
+                "too few: a 95% confidence interval needs 6 trials for a median, and 368 for p99\n\n"
+        }
         for group in CurvePoint.groups(experiment, trials) {
             text += Self.table(CurvePoint.rows(group))
             for family in experiment.challengers
@@ -33,20 +39,29 @@ package struct Summary: Sendable {
     /// Appends the table of one column.
     private mutating func add(_ column: Column) {
         let unit = column.unit.suffix.isEmpty ? "" : " (\(column.unit.suffix.drop { $0 == " " }))"
-        var rows = [["\(column)\(unit)", "trials", "none"] + Self.statistics.map(\.rawValue)]
-        if column.unit == .time { rows[0].append("split") }
+        var rows = [
+            ["\(column.rawValue)\(unit)", "trials", "none"] + Self.statistics.map(\.rawValue)
+        ]
+        let site: String? = if case .writeLatency(let site) = column { site } else { nil }
+        let showsSplits = column.unit == .time && site == nil
+        rows[0] += (showsSplits ? ["split"] : []) + ["median 95% CI", "p99 95% CI"]
+        func cell(_ value: Int?) -> String { value.map { column.unit.text($0, digits: 1) } ?? "-" }
         for (seriesIndex, series) in experiment.series.enumerated()
-        where !trials[seriesIndex].isEmpty {
+        where !trials[seriesIndex].isEmpty
+            && site.map(series.settings.writerSites.contains) != false
+        {
             let sample = Sample(trials[seriesIndex], column)
             var row = [
                 series.name, String(sample.count), String(sample.count - sample.values.count),
             ]
-            row += Self.statistics.map { statistic in
-                sample.compute(statistic).map { column.unit.text($0, digits: 1) } ?? "-"
-            }
-            if column.unit == .time {
+            row += Self.statistics.map { cell(sample.compute($0)) }
+            if showsSplits {
                 let split = Sample(trials[seriesIndex], .splits).compute(.share)
                 row.append(split.map { Decimal.text(thousandths: $0, digits: 1) + "%" } ?? "-")
+            }
+            for interval in [Statistic.median, .p99].map(sample.interval) {
+                lacksInterval = lacksInterval || interval == nil
+                row.append(interval.map { "[\(cell($0.lower)), \(cell($0.upper))]" } ?? "too few")
             }
             rows.append(row)
         }

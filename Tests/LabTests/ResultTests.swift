@@ -32,6 +32,24 @@ import Testing
         #expect(Sample([], .led).compute(.median) == nil)
     }
 
+    @Test("confidence intervals lie between the order statistics of the binomial distribution")
+    func intervals() throws {
+        func bounds(_ values: [Int?], _ statistic: Statistic) -> [Int?]? {
+            Sample(trials(values), .led).interval(statistic).map { [$0.lower, $0.upper] }
+        }
+        #expect(bounds(Array(1...5), .median) == nil)
+        #expect(bounds(Array(1...6), .median) == [1, 6])
+        #expect(bounds(Array(1...100), .median) == [40, 61])
+        #expect(bounds(Array(1...10_000), .median) == [4902, 5099])
+        #expect(bounds(Array(1...367), .p99) == nil)
+        #expect(bounds(Array(1...368), .p99) == [360, 368])
+        #expect(bounds([1, 2, 3, 4, 5, nil], .median) == [1, nil])
+        let experiment = try ExperimentParser.parse("", file: "a.txt")
+        let text = Summary(experiment, [trials((1...100).map { $0 * 1000 })]).text
+        #expect(text.contains("[40.0, 61.0]") && text.contains("368 for p99"))
+        #expect(!Summary(experiment, [trials(Array(1...368))]).text.contains("too few"))
+    }
+
     @Test("fewer trials than the experiment wants need not come near a value, but keep to bounds")
     func quickLook() throws {
         var experiment = try ExperimentParser.parse(
