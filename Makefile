@@ -81,7 +81,7 @@ help:
 	@echo '  make demo-kubernetes failover demo: API servers on three members, one of which is killed (KUBE_BIN=DIR)'
 	@echo 'Build and package:'
 	@echo '  make build           build the release binary, $(MARTLET)'
-	@echo '  make testbed         build $(MARTLET)-testbed too, which tests etcd clients under faults'
+	@echo '  make testbed         build $(MARTLET)-testbed too, which tests etcd clients under faults, and martlet-lab'
 	@echo '  make deb             build packages for Debian and Ubuntu'
 	@echo '  make tarball         build a self-contained archive for other Linux systems'
 	@echo '  make image           build a container image'
@@ -177,6 +177,7 @@ build: setup
 
 testbed: build
 	$(SWIFT_BUILD) $(RELEASE) --product martlet-testbed
+	$(SWIFT_BUILD) $(RELEASE) --product martlet-lab
 
 unoptimized: setup
 	swift build --product martlet --disable-index-store $(WHOLE_MODULES)
@@ -267,6 +268,7 @@ test-file: setup setup-python conformance-tools
 	$(if $(wildcard Tests/Conformance/$(or $(notdir $(FILE)),none)),,$(error FILE must name a file in Tests/Conformance))
 	swift build --product martlet $(INCREMENTAL)
 	$(if $(findstring testbed,$(FILE)),swift build --product martlet-testbed $(INCREMENTAL))
+	$(if $(findstring test_lab,$(FILE)),swift build --product martlet-lab $(INCREMENTAL))
 	MARTLET_BIN='$(CURDIR)/.build-dev/debug/martlet' \
 	    $(PYTEST) $(notdir $(FILE)) $(if $(FILTER),-k '$(FILTER)') $(FLAGS)
 

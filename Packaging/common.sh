@@ -3,7 +3,10 @@
 ROOT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 MARTLET=$(realpath "${1:-$ROOT/.build/release/martlet}")
 TESTBED=${MARTLET%/*}/martlet-testbed
-[ -x "$TESTBED" ] || { echo "$TESTBED is missing: run make testbed" >&2; exit 1; }
+LAB=${MARTLET%/*}/martlet-lab
+for program in "$TESTBED" "$LAB"; do
+  [ -x "$program" ] || { echo "$program is missing: run make testbed" >&2; exit 1; }
+done
 PACKAGES=$(realpath -m "${2:-$ROOT/.build/packages}")
 WORK=$(mktemp -d)
 trap 'rm -rf "$WORK"' EXIT
@@ -43,6 +46,13 @@ owners() { # LIBRARY...: the packages that they are of, for those who look for k
   query -S "${names[@]/#/*/}" | cut -d: -f1 | sort -u
 }
 
+lab_files() { # PREFIX: the experiments, and the driver of real processes where martlet-lab looks for it
+  local folder=$1/share/martlet/lab
+  mkdir -p "$folder"
+  tar -C "$ROOT/Lab/Processes" --dereference --exclude=__pycache__ -c . | tar -C "$folder" -x
+  cp -r "$ROOT/Lab/Experiments" "$folder/experiments"
+}
+
 copyright() { # what the law, and the works that are linked in, want to be said
   cat "$ROOT/Packaging/copyright"
   (cd "$BUILD/checkouts" && cat swift-nio/Sources/CNIOLLHTTP/LICENSE swift-log/NOTICE.txt swift-nio/NOTICE.txt)
@@ -58,6 +68,7 @@ if [ "$ARCHITECTURE" = arm64 ] && [ "$(uname -m)" != aarch64 ]; then
   mkdir "$WORK/emulated"
   printf '#!/bin/bash\nexec %q run %q "$@"\n' "$CROSS" "$MARTLET" >"$RUNNABLE"
   printf '#!/bin/bash\nexec %q run %q "$@"\n' "$CROSS" "$TESTBED" >"$RUNNABLE-testbed"
-  chmod 755 "$RUNNABLE"{,-testbed}
+  printf '#!/bin/bash\nexec %q run %q "$@"\n' "$CROSS" "$LAB" >"$RUNNABLE-lab"
+  chmod 755 "$RUNNABLE"{,-testbed,-lab}
 fi
 VERSION=$("$RUNNABLE" --version | sed -n 's/^martlet Version: //p')

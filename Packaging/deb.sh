@@ -10,7 +10,8 @@ mkdir "$WORK/martlet"
 cp -r "$ROOT/Packaging/debian" "$ROOT/Deploy" "$WORK/martlet"
 (cd "$ROOT" && xargs -a Packaging/debian/martlet.docs cp --parents -t "$WORK/martlet")
 cp "$MARTLET" "$WORK/martlet/martlet"
-cp "$TESTBED" "$ROOT/Testbed/Examples/watcher.py" "$WORK/martlet"
+cp "$TESTBED" "$LAB" "$ROOT/Testbed/Examples/watcher.py" "$WORK/martlet"
+lab_files "$WORK/martlet"
 tar -C "$ROOT/Testbed" --exclude=__pycache__ -c pytest | tar -C "$WORK/martlet" -x
 "$ROOT/Packaging/manual.py" "$RUNNABLE" "$WORK/martlet"
 cd "$WORK/martlet"

@@ -46,9 +46,12 @@ install "$curl" "$root/bin/curl"
 
 "$STRIP" -o "$root/bin/martlet" "$MARTLET"
 "$STRIP" -o "$root/bin/martlet-testbed" "$TESTBED"
+"$STRIP" -o "$root/bin/martlet-lab" "$LAB"
+# Without the driver of real processes, which needs Python.
+install -D -m 644 -t "$root/usr/share/martlet/lab/experiments" "$ROOT"/Lab/Experiments/*
 # The name by which kubeadm's manifests call it.
 ln -s martlet "$root/bin/etcd"
-mapfile -t files < <(libraries "$MARTLET" "$TESTBED" "$curl")
+mapfile -t files < <(libraries "$MARTLET" "$TESTBED" "$LAB" "$curl")
 for file in "${files[@]}"; do install -D "$SYSROOT$file" "$root$file"; done
 for package in curl $(owners "${files[@]}"); do query -s "$package" >"$root/var/lib/dpkg/status.d/$package"; done
 

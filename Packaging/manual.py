@@ -2,7 +2,7 @@
 """manual.py: the man page and the completion for bash, zsh and fish, made from what `martlet --help` says.
 
     manual.py MARTLET FOLDER      writes martlet.1, bash/martlet, zsh/_martlet and fish/martlet.fish there, and the man
-                                  pages of `kubectl martlet` and of the `martlet-testbed` beside MARTLET
+                                  pages of `kubectl martlet` and of `martlet-testbed` and `martlet-lab` beside MARTLET
 
 Belongs here: reading help texts, and the forms of the four files. Never here: what a flag or a command does; that
 is said in the flag table of Sources/Settings and beside each command. Standard library only.
@@ -280,8 +280,10 @@ def main() -> None:
     program, folder = read(sys.argv[1]), Path(sys.argv[2])
     testbed = short_page(program, "martlet-testbed", "Test etcd clients under faults.",
                          said(str(Path(sys.argv[1]).with_name("martlet-testbed")), "--help"))
+    lab = short_page(program, "martlet-lab", "Run failover experiments.",
+                     said(str(Path(sys.argv[1]).with_name("martlet-lab")), "--help"))
     for name, text in {"martlet.1": man_page(program), "kubectl-martlet.1": plugin_page(program),
-                       "martlet-testbed.1": testbed,
+                       "martlet-testbed.1": testbed, "martlet-lab.1": lab,
                        "bash/martlet": bash_completion(program), "zsh/_martlet": zsh_completion(program),
                        "fish/martlet.fish": fish_completion(program)}.items():
         (folder / name).parent.mkdir(exist_ok=True)

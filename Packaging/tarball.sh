@@ -8,7 +8,7 @@ set -euo pipefail
 name=martlet-$VERSION-linux-$ARCHITECTURE
 place=$WORK/$name
 mkdir -p "$place/lib"
-mapfile -t files < <(libraries "$MARTLET" "$TESTBED")
+mapfile -t files < <(libraries "$MARTLET" "$TESTBED" "$LAB")
 for file in "${files[@]}"; do
   case $file in
     # The process has the name of the file that it is started from.
@@ -23,9 +23,12 @@ cat >"$place/martlet" <<'END'
 lib=$(dirname "$(readlink -f "$0")")/lib
 exec "$lib/martlet" --argv0 "$0" --library-path "$lib" "$lib/program" "$@"
 END
-"$STRIP" -o "$place/lib/testbed" "$TESTBED"
-sed 's|$lib/program|$lib/testbed|' "$place/martlet" >"$place/martlet-testbed"
-chmod 755 "$place"/martlet{,-testbed}
+for tool in testbed lab; do
+  "$STRIP" -o "$place/lib/$tool" "${MARTLET%/*}/martlet-$tool"
+  sed "s|lib/program|lib/$tool|" "$place/martlet" >"$place/martlet-$tool"
+done
+chmod 755 "$place"/martlet{,-testbed,-lab}
+lab_files "$place"
 cp "$ROOT/Testbed/Examples/watcher.py" "$place"
 tar -C "$ROOT/Testbed" --exclude=__pycache__ -c pytest | tar -C "$place" -x
 cp "$ROOT/Deploy/kubectl-martlet" "$ROOT/CHANGELOG.md" "$place"

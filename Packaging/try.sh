@@ -125,6 +125,8 @@ try_others() { # the archive and the image; etcdctl is there, and the port is fr
   sees OK etcdctl put greeting hello
   on_it systemctl stop archive
   passed 'started the server from the tarball'
+  on_it /opt/martlet/martlet-lab /opt/martlet/share/martlet/lab/experiments/sites.txt --trials 6 >/dev/null
+  passed 'ran the lab from the tarball'
 
   local archive config settings start health inside
   archive=oci-archive:$(ls -t "$PACKAGES"/martlet-*-image-*.tar | sed -n 1p)

@@ -179,6 +179,12 @@ def test_the_testbed_runs_in_the_image(machine: Machine):
     assert (done.returncode, done.stdout) == (0, "OK\n"), done.stderr
 
 
+def test_the_lab_runs_in_the_image(machine: Machine):
+    done = machine.execute("martlet-lab", "/usr/share/martlet/lab/experiments/sites.txt", "--trials", "2",
+                           "--out", "/tmp/sites.lab")
+    assert done.returncode == 0 and "latency@west" in done.stdout, done.stderr
+
+
 def test_the_image_has_the_programs_of_the_bootstrap_job(machine: Machine):
     done = machine.execute("sh", "-euc", "seq 0 1 | sed s/1/2/ | grep 2 | cat; sleep 0; curl --version")
     assert done.stdout.startswith("2\ncurl ") and " https " in done.stdout, done.stderr

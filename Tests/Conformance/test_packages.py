@@ -9,7 +9,9 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
+import tempfile
 from pathlib import Path
 
 import grpc
@@ -35,6 +37,7 @@ def run(*command: str | Path, **options) -> str:
     return done.stdout
 
 
+@pytest.mark.netns
 def test_the_package_has_a_server_that_serves(tmp_path: Path):
     """Neither stripped nor compressed, which takes a minute."""
     quickly = {"DEB_BUILD_OPTIONS": "nostrip noautodbgsym", "DPKG_DEB_COMPRESSOR_TYPE": "none"}
@@ -48,6 +51,13 @@ def test_the_package_has_a_server_that_serves(tmp_path: Path):
     assert (example.parent / "pytest/martlet_testbed/py.typed").exists()
     assert "passed" in run(tmp_path / "root/usr/bin/martlet-testbed", "run", "--scenario=compaction", "--stop", "--",
                            "python3", example, "--fixed").lower()
+    # Outside a clone and without MARTLET, the lab finds the package's driver and server. Its own mount hides /run,
+    # where tmp_path may be.
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        usr = shutil.copytree(tmp_path / "root/usr", Path(folder) / "usr", symlinks=True)
+        assert "latency@west" in run(usr / "bin/martlet-lab", usr / "share/martlet/lab/experiments/sites-real.txt",
+                                     "--only", "case=martlet", "--trials", "1", cwd=folder,
+                                     env={"PATH": os.environ["PATH"]})
 
 
 def test_the_settings_of_the_units_are_settings_of_the_server():
