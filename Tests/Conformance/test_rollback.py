@@ -83,6 +83,9 @@ def test_every_kind_of_revision_gets_the_same_events_on_etcd(make):
     ours.txn(success=[op_delete(key) for key in keys[1:1500:3]])
     ours.txn(success=[op_put(b"/a"), op_delete(keys[2000], keys[2900]), op_delete(keys[2]), op_put(b"/b")])
     ours.delete(b"/many/", b"/many0")
+    # Once etcd has reordered calls, several of these share a call, and its limit of operations.
+    for number in range(400):
+        ours.txn(success=[op_put(b"/%d" % ((number * 7 + offset) % 90)) for offset in range(26)])
     ours.put(b"/expired", lease=ours.grant(2).ID)
     wait_until(lambda: not ours.get(b"/expired"), "the expiry")
     ours.revoke(ended)

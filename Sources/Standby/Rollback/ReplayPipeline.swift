@@ -24,8 +24,8 @@ struct ReplayPipeline {
     private struct Sent {
         let transaction: TxnRequest
         let effect: Compare
-        /// Nil if no other call may offer it, because it has too many operations or its own call is due.
-        let byteCount: Int?
+        /// What it takes of `offerSizeMax`, which is all of it if its own call is due.
+        let size: Int
         var isExecuted = false
     }
 
@@ -35,10 +35,11 @@ struct ReplayPipeline {
     /// The window shrinks at this much more than the best latency, because lease renewals wait behind it.
     private static let queueMillisecondsMax: UInt64 = 100
     private static let gapMicrosecondsMax: UInt64 = 1000
-    /// The limits of a call that offers several revisions; each also takes two levels of `--max-txn-ops`.
     private static let sparesMax: Int64 = 12
-    private static let offerBytesMax = 8 << 10
-    private static let offerOperationsMax = 32
+    /// The bytes of a call that offers several revisions. These also share etcd's `--max-txn-ops`, so each operation
+    /// or condition counts as at least `operationSize`.
+    private static let offerSizeMax = 8 << 10
+    private static let operationSize = offerSizeMax / ReplayedRevision.operationsMax
 
     private let source: SourceClient
     /// The last revision that etcd has confirmed.
@@ -76,43 +77,37 @@ struct ReplayPipeline {
     /// Sends `next`; the creation of every key that it deletes must have been drained.
     mutating func send(_ changes: ReplayedRevision) {
         let transaction = changes.transaction(after: unconfirmed[next - 1]?.effect)
-        let isShared = !open.isEmpty && changes.count <= Self.offerOperationsMax
-        unconfirmed[next] = Sent(
+        let operationCount = max(changes.count, transaction.compare.count)
+        let size = max(transaction.encoded().count, operationCount * Self.operationSize)
+        let sent = Sent(
             transaction: transaction, effect: changes.effect,
-            byteCount: isShared ? transaction.encoded().count : nil,
+            size: open.isEmpty ? Self.offerSizeMax : size,
             isExecuted: unconfirmed[next]?.isExecuted ?? false)
-        let revisions = firstOffered...next
-        let request = offer(revisions).encoded()
+        unconfirmed[next] = sent
+        let (first, offer) = offer(endingWith: sent)
+        let request = offer.encoded()
         if !open.isEmpty, gapMicroseconds > 0 { host.sleep(microseconds: gapMicroseconds) }
         open.append(
             Call(
-                number: source.begin(.txn, request), revisions: revisions, byteCount: request.count,
+                number: source.begin(.txn, request), revisions: first...next,
+                byteCount: request.count,
                 sent: host.now, isDue: open.isEmpty))
         next += 1
     }
 
-    /// The oldest revision that fits into the call for `next`.
-    private var firstOffered: Int64 {
-        var first = next
-        var total = unconfirmed[next]?.byteCount ?? Self.offerBytesMax
-        while next - first < spares, let byteCount = unconfirmed[first - 1]?.byteCount,
-            total + byteCount <= Self.offerBytesMax
+    /// The oldest revision that fits into the call for `next`, and its transaction, whose failure offers the others.
+    private func offer(endingWith last: Sent) -> (first: Int64, transaction: TxnRequest) {
+        var (first, offer, size) = (next, last.transaction, last.size)
+        while next - first < spares, let earlier = unconfirmed[first - 1],
+            size + earlier.size <= Self.offerSizeMax
         {
-            total += byteCount
+            var outer = earlier.transaction
+            outer.failure = [.txn(offer)]
+            offer = outer
+            size += earlier.size
             first -= 1
         }
-        return first
-    }
-
-    /// A transaction for the oldest revision, whose failure branch offers the others.
-    private func offer(_ revisions: ClosedRange<Int64>) -> TxnRequest {
-        var offer: TxnRequest?
-        for revision in revisions.reversed() {
-            var transaction = unconfirmed[revision]?.transaction ?? .empty
-            if let offer { transaction.failure = [.txn(offer)] }
-            offer = transaction
-        }
-        return offer ?? .empty
+        return (first, offer)
     }
 
     /// Records that etcd has executed a revision, and checks the number that it has given it.

@@ -10,7 +10,7 @@ internal import Storage
 
 struct ReplayedRevision {
     /// etcd's default for `--max-txn-ops`, and a size of which three levels fit into that.
-    private static let operationsMax = 128
+    static let operationsMax = 128
     private static let groupSize = 42
 
     /// The number of changes.
