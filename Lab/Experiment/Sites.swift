@@ -40,9 +40,8 @@ package struct Sites: Sendable, Equatable {
 
     /// Applies the words after `link`.
     mutating func setLink(_ words: [Substring]) throws(LabError) {
-        guard words.count > 3, words[0] != words[1],
-            ["latency", "loss", "trace"].contains(words[2])
-        else {
+        let names: [Substring] = ["latency", "loss", "trace"]
+        guard words.count > 3, words[0] != words[1], names.contains(words[2]) else {
             throw LabError(
                 "\"link\" takes two sites, then latency, loss or trace: link east west latency 35ms"
             )
@@ -50,7 +49,9 @@ package struct Sites: Sendable, Equatable {
         let ends = Set(words.prefix(2).map(String.init))
         let index = links.firstIndex { $0.ends == ends } ?? links.count
         if index == links.count { links.append(Link(ends: ends)) }
-        let value = Array(words.dropFirst(3))
+        let end = words.dropFirst(4).firstIndex(where: names.contains) ?? words.count
+        if end < words.count { try setLink(Array(words[..<2] + words[end...])) }
+        let value = Array(words[3..<end])
         guard words[2] != "latency" else { return links[index].latency = try SpanRange(value) }
         try links[index].conditions.set(words[2], value)
         links[index].replaced.insert(words[2])

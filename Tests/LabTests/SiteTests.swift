@@ -65,7 +65,7 @@ import Testing
 
     @Test("a link's loss replaces the general one, on that link only")
     func loss() throws {
-        let text = "loss 10%\nlink a c loss 50%\nlink a b loss off"
+        let text = "loss 10%\nlink a c latency 35ms loss 50%\nlink a b loss off"
         var model = NetworkModel(try experiment(text).series[0].settings, seed: 1)
         func losses(_ from: Int, _ to: Int) -> Int {
             (0..<1000).count { model.delay(from: from, to: to, now: $0) == nil }
