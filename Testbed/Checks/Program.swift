@@ -37,7 +37,7 @@ final class Program {
     let followed: FollowedKeys
     /// By the number of the copy, or 0.
     private(set) var views: [Int: ViewChecker] = [:]
-    private var checkers: [any Checker]
+    private let ruleCheckers: [any Checker]
     private let journal: Journal
     private var lastClient: Client?
 
@@ -50,13 +50,15 @@ final class Program {
         updates = UpdateChecker(journal, watches)
         logins = LoginChecker(journal)
         progress = ProgressChecker(journal)
-        storms = StormChecker(journal)
+        storms = StormChecker(journal, watches)
         leaders = LeaderChecker(journal)
         followed = FollowedKeys(journal)
-        checkers = [
+        ruleCheckers = [
             watches, leases, locks, retries, updates, logins, progress, storms, leaders, followed,
         ]
     }
+
+    private var checkers: [any Checker] { ruleCheckers + Array(views.values) }
 
     /// The checker of a copy's view, or of the only one; from now on, faults make changes that views can show.
     func view(of copy: Copy?) -> ViewChecker {
@@ -65,7 +67,6 @@ final class Program {
             copy?.client ?? Client(pid: 0, command: "the program", lane: lastClient?.lane ?? -1)
         }
         views[copy?.number ?? 0] = view
-        checkers.append(view)
         return view
     }
 
@@ -103,5 +104,6 @@ final class Program {
             }
             checker.forget()
         }
+        views = views.filter { $0.value.outlastsTests }
     }
 }

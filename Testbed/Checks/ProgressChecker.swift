@@ -25,7 +25,7 @@ final class ProgressChecker: Checker {
     private var isAwaited: Bool { interruption?.isAwaited == true && journal.test.features.isEmpty }
 
     /// Whether no request has succeeded since the latest fault began.
-    var isStalled: Bool { isAwaited && !faults.isEmpty }
+    var isStalled: Bool { interruption?.isAwaited == true && !faults.isEmpty }
 
     /// Expects another request, unless the program has asked for the fault, and may be waiting for its end.
     ///

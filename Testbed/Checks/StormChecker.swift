@@ -11,7 +11,7 @@ final class StormChecker: Checker {
         var began = Moment.now
         var failures = 0
         var successes = 0
-        /// The most successes of any second so far; a busy program fails as often without retrying.
+        /// The most successes of any second, or the most watches at once; each may fail without being a retry.
         var peak = 0
         /// The number of stormy seconds directly before this one.
         var stormyBefore = 0
@@ -23,10 +23,14 @@ final class StormChecker: Checker {
     private static let secondsMin = 3
 
     private let journal: Journal
+    private let watches: WatchChecker
     private var seconds: [Int: Second] = [:]
     private(set) var failureCount = 0
 
-    init(_ journal: Journal) { self.journal = journal }
+    init(_ journal: Journal, _ watches: WatchChecker) {
+        self.journal = journal
+        self.watches = watches
+    }
 
     var expectations: [Expectation] { [] }
 
@@ -38,6 +42,10 @@ final class StormChecker: Checker {
             let response = ReceivedWatchResponse(valid: message) ?? .empty
             if response.compactRevision > 0 || response.created && response.canceled {
                 failed(call.client)
+            } else if response.created {
+                var second = current(of: call.client)
+                second.peak = max(second.peak, watches.live.count)
+                seconds[call.client.lane] = second
             }
         default: break
         }
@@ -61,7 +69,7 @@ final class StormChecker: Checker {
         let evidence = [
             "Until \(Moment.now.text), at least \(second.failures) of its attempts failed in each of "
                 + "\(Self.secondsMin) seconds in a row.",
-            "It had never completed more than \(second.peak) requests in a second.",
+            "It had never had more than \(second.peak) watches, or successful requests in a second.",
         ]
         journal.report(.retryStorm, in: client, evidence)
     }

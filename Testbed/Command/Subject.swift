@@ -77,6 +77,7 @@ final class Subject {
         let command = UserCommand(
             flag: "--view", command: text, environment: environment, in: workspace)
         let view = injector.program.view(of: copy)
+        view.outlastsTests = true
         injector.runBeside { [injector] in
             while true {
                 let asked = Moment.now

@@ -8,8 +8,6 @@ import SimulationShared
 extension Injector {
     /// How long the copies may take to start and to elect their first leader.
     private static let startTime = UInt64.seconds(60)
-    /// How long a second leader is looked for.
-    private static let observationTime = 5 * LeaderChecker.overlapMin
     private static let termsMax = 5
 
     private var leaders: LeaderChecker { program.leaders }
@@ -25,7 +23,7 @@ extension Injector {
             try await copy.kill()
             program.views[copy.number]?.startOver()
         }
-        if !copy.isRunning { leaders.record(copy, leads: false, asked: .now) }
+        if !copy.isRunning, leaders.isInUse { leaders.record(copy, leads: false, asked: .now) }
         let verb = fault.kind == .isolate ? "isolated" : fault.kind == .pause ? "paused" : "killed"
         fault.proof = "\(verb) \(copy.name)"
         var trial = Trial(seed: UInt64(fault.id))
@@ -37,7 +35,7 @@ extension Injector {
         try await wait(atMost: Self.startTime) { copy.hasConnected }
         guard leaders.isInUse else { return }
         let notice = fault.kind == .isolate ? 0 : leaders.noticeTime
-        try await sleep(microseconds: notice + Self.observationTime)
+        try await sleep(microseconds: notice + LeaderChecker.observationTime)
         try await wait { leaders.expectations.isEmpty }
         measure(&trial, after: copy, fault)
         if trial[.led] != nil { journal.pass(.twoLeaders) }
@@ -93,7 +91,7 @@ extension Injector {
         guard hasSuccessor else {
             return leaders.reportVacancy(since: fault.began, after: copy)
         }
-        if fault.kind == .isolate { try await sleep(microseconds: Self.observationTime) }
+        if fault.kind == .isolate { try await sleep(microseconds: LeaderChecker.observationTime) }
     }
 
     private func measure(_ trial: inout Trial, after copy: Copy, _ fault: Fault) {

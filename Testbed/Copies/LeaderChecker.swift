@@ -13,7 +13,9 @@ final class LeaderChecker: Checker {
     }
 
     /// A shorter overlap could be made of several handovers between two responses.
-    static let overlapMin = UInt64.milliseconds(300)
+    private static let overlapMin = UInt64.milliseconds(300)
+    /// How long a second leader is looked for.
+    static let observationTime = 5 * overlapMin
 
     private let journal: Journal
     /// The copies that lead at present, the longest first.
@@ -26,6 +28,8 @@ final class LeaderChecker: Checker {
     private var vacancy: (since: Moment, last: Copy)?
     private var ttl: UInt64 = 0
     private var excusedUntil = Moment.zero
+    /// Whether the leader has kept its role since the testbed last took its lease or its key.
+    private var awaitsHandover = false
 
     init(_ journal: Journal) { self.journal = journal }
 
@@ -37,7 +41,9 @@ final class LeaderChecker: Checker {
     private var ttlMax: UInt64 { LeaseChecker.gracePeriodsMax * journal.grace }
 
     var expectations: [Expectation] {
-        vacancy == nil ? [] : [Expectation(rule: .noLeader, action: "elect a leader")]
+        let isExcused = isInUse && awaitsHandover && excusedUntil.age < Self.observationTime
+        return (vacancy == nil ? [] : [Expectation(rule: .noLeader, action: "elect a leader")])
+            + (isExcused ? [Expectation(rule: .twoLeaders, action: "give up the leadership")] : [])
     }
 
     func observe(_ observation: Observation) {
@@ -51,7 +57,10 @@ final class LeaderChecker: Checker {
     func observe(_ execution: Execution, of call: Call) {}
 
     /// Allows two leaders for a while, because the testbed has ended a lease early or restored an older state.
-    func excuse() { excusedUntil = Moment.now.after(microseconds: failoverTime) }
+    func excuse() {
+        excusedUntil = Moment.now.after(microseconds: failoverTime)
+        awaitsHandover = !reigns.isEmpty
+    }
 
     /// Records the response of a copy that was asked at `asked`.
     func record(_ copy: Copy, leads: Bool, asked: Moment) {
@@ -61,10 +70,14 @@ final class LeaderChecker: Checker {
             guard let index else { return }
             reigns.remove(at: index)
             abdications[copy.number] = .now
+            if awaitsHandover, index == 0 {
+                awaitsHandover = false
+                journal.pass(.twoLeaders)
+            }
             if reigns.isEmpty { vacancy = (.now, copy) }
             return
         }
-        vacancy = nil
+        if vacancy.take() != nil { journal.pass(.noLeader) }
         guard let index else { return reigns.append(Reign(copy: copy, from: .now, to: asked)) }
         reigns[index].to = asked
         for other in reigns where other.copy !== copy { compare(reigns[index], other) }
@@ -110,6 +123,8 @@ final class LeaderChecker: Checker {
     }
 
     func forget() {
+        isInUse = false
+        awaitsHandover = false
         reigns = []
         vacancy = nil
     }

@@ -16,14 +16,18 @@ extension Injector {
             scenario.hasAllEndpoints || clients.allSatisfy({ $0.memberIndexes.count > 1 })
         else { return }
         let began = Moment.now
+        // A program with a watch or a lease may have no reason to read or write.
+        var isStalled: Bool {
+            program.progress.isStalled && liveWatches.isEmpty && program.leases.current.isEmpty
+        }
         // A renewal is late only once the lease's TTL has passed.
         try await wait(atMost: LeaseChecker.gracePeriodsMax * journal.grace) {
             program.evaluate()
-            let isLate = !lateness.isEmpty || program.progress.isStalled
+            let isLate = !lateness.isEmpty || isStalled
             return isLate ? began.age > journal.grace : program.leases.interrupted.isEmpty
         }
         let late = lateness
-        guard !late.isEmpty || program.progress.isStalled else {
+        guard !late.isEmpty || isStalled else {
             if fault.isJudged, program.leases.interrupted.isEmpty { journal.pass(.noFailover) }
             return
         }

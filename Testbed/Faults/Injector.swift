@@ -13,7 +13,7 @@ final class Injector {
     let cluster: Cluster
     let proxy: Proxy
     let journal: Journal
-    let testKeys = TestKeys()
+    let testKeys: TestKeys
     let history = StoreHistory()
     let scenario: Scenario
     private(set) var faults: [Fault] = []
@@ -50,6 +50,7 @@ final class Injector {
         self.proxy = proxy
         self.journal = journal
         self.scenario = scenario
+        testKeys = TestKeys(journal)
         random = SeededGenerator(seed: seed)
         for rule in scenario.rules {
             let fault = Fault(rule, using: &random, isRequired: !scenario.acceptsAnyFault)

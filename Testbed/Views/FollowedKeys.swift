@@ -5,11 +5,12 @@ import Etcd
 
 final class FollowedKeys: Checker {
     private static let rangesMax = 10
+    private static let writtenMax = 100_000
 
     private let journal: Journal
     private var watched: [KeyBounds] = []
     private var read: [KeyBounds] = []
-    /// The single keys among the ranges that the program also writes.
+    /// The keys that the program writes; once there are too many, any key may be among them.
     private var written: Set<Bytes> = []
     private var queues: Set<[UInt8]> = []
 
@@ -25,7 +26,8 @@ final class FollowedKeys: Checker {
     var writableRanges: [KeyBounds] {
         ranges.filter { range in
             range.end == .single
-                ? !written.contains(range.start) && !journal.test.isLock(range)
+                ? written.count < Self.writtenMax && !written.contains(range.start)
+                    && !journal.test.isLock(range)
                 : !queues.contains { range.start.array.starts(with: $0) }
         }
     }
@@ -47,7 +49,7 @@ final class FollowedKeys: Checker {
             guard let bounds = request.bounds else { continue }
             if !request.isWrite {
                 Self.add(bounds, to: &read)
-            } else if watched.contains(bounds) || read.contains(bounds) {
+            } else if written.count < Self.writtenMax {
                 written.insert(bounds.start)
             }
         }

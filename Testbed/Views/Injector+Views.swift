@@ -78,11 +78,15 @@ extension Injector {
         return transactions.isEmpty ? nil : try await cluster.admin.commit(transactions)
     }
 
-    /// Each step is judged before the next, whose writes could repair the view.
-    func busy(_ fault: Fault) async throws {
-        let ranges = try await find("watch or list of keys that the testbed may write") {
+    private func writableRanges() async throws -> [KeyBounds] {
+        try await find("watch or list of keys that the testbed may write") {
             program.followed.writableRanges.isEmpty ? nil : program.followed.writableRanges
         }
+    }
+
+    /// Each step is judged before the next, whose writes could repair the view.
+    func busy(_ fault: Fault) async throws {
+        let ranges = try await writableRanges()
         let watches = liveWatches.filter { ranges.contains($0.bounds) }
         let lanes = proxy.clients.suffix(1).map { $0.lane }
         begin(fault, lanes: lanes)
@@ -91,7 +95,7 @@ extension Injector {
             try await write(step.transactions, in: ranges, step.what, under: fault)
             journal.endFault()
             fault.proof =
-                "took \(index + 1) of \(Self.busySteps.count) steps, the last \(step.what)"
+                "took \(index + 1) of \(Self.busySteps.count) steps"
             try await wait { areViewsCurrent }
             if journal.test.undecided[.staleView] != nil { break }
         }
@@ -112,6 +116,7 @@ extension Injector {
     /// Leaves the program only a member that lacks changes which the program has seen, and is in an older term.
     func stale(_ fault: Fault) async throws {
         guard !program.views.isEmpty else { throw Miss(reason: "it needs --view") }
+        _ = try await writableRanges()
         let used = try await member(for: fault)
         let behind = cluster.members[(used.index + 1) % cluster.members.count]
         let others = cluster.members.filter { $0 !== behind }

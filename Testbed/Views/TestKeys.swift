@@ -14,12 +14,17 @@ final class TestKeys {
     }
 
     private static let name = Array("testbed-".utf8)
+    private static let largeBytes = 100 << 10
 
     /// The command of `--values`.
     var values: UserCommand?
     /// The keys that exist in each range, oldest first.
     private var keys: [KeyBounds: [Bytes]] = [:]
     private var serial = 0
+    private var lastValue: [UInt8] = []
+    private let journal: Journal
+
+    init(_ journal: Journal) { self.journal = journal }
 
     func hasWritten(in range: KeyBounds) -> Bool { keys[range] != nil }
 
@@ -31,10 +36,12 @@ final class TestKeys {
         var operations: [RequestOp] = []
         var existing = keys[range] ?? []
         // A transaction may change a key only once.
+        var written: Set<Bytes> = []
         for change in range.end == .single ? changes.suffix(1) : changes {
             serial += 1
             switch change {
             case .update(let bytes) where !existing.isEmpty:
+                written.insert(existing[existing.count - 1])
                 operations.append(try await put(existing[existing.count - 1], bytes: bytes))
             case .create(let bytes), .update(let bytes):
                 let prefix = range.start == [0] ? [] : range.start.array
@@ -43,8 +50,9 @@ final class TestKeys {
                     ? range.start : Bytes(prefix + Self.name + "\(serial)".utf8)
                 guard range.contains(key) else { continue }
                 existing = existing.filter { $0 != key } + [key]
+                written.insert(key)
                 operations.append(try await put(key, bytes: bytes))
-            case .deleteOldest where !existing.isEmpty:
+            case .deleteOldest where existing.first.map(written.contains) == false:
                 operations.append(Self.delete(existing.removeFirst()))
             case .deleteNewest where !existing.isEmpty:
                 operations.append(Self.delete(existing.removeLast()))
@@ -98,6 +106,16 @@ final class TestKeys {
         guard let output = try await values.run(adding: variables) else {
             throw TestbedError(values.failure ?? "")
         }
-        return output.last == UInt8(ascii: "\n") ? output.dropLast() : output
+        let value = output.last == UInt8(ascii: "\n") ? output.dropLast() : output
+        if bytes > 0, value == lastValue {
+            journal.addRemark(
+                "--values repeats a value, so a view can hide that it has lost an update.")
+        }
+        if bytes > Self.largeBytes, value.count < Self.largeBytes {
+            journal.addRemark(
+                "--values ignores MARTLET_TESTBED_SIZE, so no large value was tested.")
+        }
+        lastValue = value
+        return value
     }
 }

@@ -14,6 +14,9 @@ final class ViewChecker: Checker {
         let time = Moment.now
     }
 
+    /// Whether `--view` supplies the views, and not a test, whose views end with it.
+    var outlastsTests = false
+
     private let journal: Journal
     private let followed: FollowedKeys
     private let client: () -> Client
@@ -65,6 +68,9 @@ final class ViewChecker: Checker {
         startOver()
         awaited = nil
         shownRanges = []
+        provenKeys = []
+        showsOwnKeys = false
+        showsValues = false
     }
 
     func observe(_ observation: Observation) {}
@@ -79,18 +85,20 @@ final class ViewChecker: Checker {
         epoch = history.epoch
         failure = nil
         let ranges = followed.ranges
-        let prefixes = [[]] + ranges.flatMap { [$0.start.array, $0.start.array + "/".utf8] }
-        let entries = ViewText(text) { name in
-            prefixes.lazy.map { Bytes($0 + name) }.first { history.versions[$0] != nil }
-        }.entries
+        var entries: [Bytes: Set<Fingerprint>] = [:]
+        // Keys without their prefix come second, since a value may be such a name.
+        for prefixes in [[[]], ranges.flatMap { [$0.start.array, $0.start.array + "/".utf8] }]
+        where entries.isEmpty {
+            entries =
+                ViewText(text) { name in
+                    prefixes.lazy.map { Bytes($0 + name) }.first { history.versions[$0] != nil }
+                }.entries
+        }
         shownRanges.formUnion(ranges.filter { entries.keys.contains(where: $0.contains) })
-        showsValues =
-            showsValues
-            || entries.contains { key, values in
-                history.versions[key]?.contains {
-                    $0.value != .empty && $0.value.map(values.contains) == true
-                } == true
-            }
+        if !showsValues, Self.hasStoredValue(entries, in: history) {
+            showsValues = true
+            provenKeys = []
+        }
         let earlier = regressed
         regressed = []
         for (key, versions) in history.versions
@@ -111,6 +119,16 @@ final class ViewChecker: Checker {
                 "The view shows no value as it is stored, so only its keys were judged.")
         }
         awaited = nil
+    }
+
+    private static func hasStoredValue(
+        _ entries: [Bytes: Set<Fingerprint>], in history: StoreHistory
+    ) -> Bool {
+        entries.contains { key, values in
+            history.versions[key, default: []].contains {
+                $0.value != .empty && $0.value.map(values.contains) == true
+            }
+        }
     }
 
     /// Returns the version that the view shows, if it has shown a later one before.
@@ -181,7 +199,9 @@ final class ViewChecker: Checker {
             journal.isOverdue(since: time, periods: failure == nil && !shownRanges.isEmpty ? 2 : 1)
         else { return }
         awaited = nil
-        let reason = failure ?? "the view showed none of the keys that the program follows"
+        let reason =
+            failure
+            ?? "the view showed none of the keys that the program follows, as JSON or as KEY=VALUE"
         journal.leaveUndecided(.staleView, reason)
     }
 }

@@ -34,6 +34,11 @@ struct Fingerprint: Hashable {
     private init(hash: Int) { self.hash = hash }
 }
 
+extension JSONValue {
+    fileprivate var recordKey: JSONValue? { self["key"] ?? self["Key"] }
+    fileprivate var recordValue: JSONValue? { self["value"] ?? self["Value"] }
+}
+
 struct ViewText {
     /// The values that the text may mean for each key.
     private(set) var entries: [Bytes: Set<Fingerprint>] = [:]
@@ -51,7 +56,7 @@ struct ViewText {
         let lines = text.split(separator: UInt8(ascii: "\n"))
         if let json = Self.json(Array(text)) {
             add(json)
-        } else if lines.first.flatMap({ Self.json(Array($0)) })?["key"] != nil {
+        } else if lines.first.flatMap({ Self.json(Array($0)) })?.recordKey != nil {
             for json in lines.compactMap({ Self.json(Array($0)) }) { add(json) }
         } else if text.first.map("{[(".utf8.contains) == true {
             addLiterals(in: text)
@@ -83,7 +88,7 @@ struct ViewText {
     private mutating func add(_ json: JSONValue) {
         switch json {
         case .object(let members):
-            if let name = members["key"]?.text, add(name, members["value"] ?? .null) { return }
+            if let name = json.recordKey?.text, add(name, json.recordValue ?? .null) { return }
             for (name, value) in members where !add(name, value) && value.text == nil { add(value) }
         case .list(let list):
             if list.count == 2, let name = list[0].text,
@@ -101,7 +106,7 @@ struct ViewText {
     private mutating func add(_ name: String, _ value: JSONValue) -> Bool {
         guard let key = key(named: Array(name.utf8)) else { return false }
         // A cache may keep the whole record, which lacks the field if the value is empty.
-        let stored = value["value"] ?? (value["key"] == nil ? value : .null)
+        let stored = value.recordValue ?? (value.recordKey == nil ? value : .null)
         var meanings: Set = [Fingerprint(json: value), Fingerprint(json: stored)]
         if stored == .null { meanings.insert(.empty) }
         if let text = stored.text { meanings.formUnion(Self.meanings(of: Array(text.utf8))) }
@@ -172,7 +177,8 @@ struct ViewText {
     /// The longest key at the start of a line, and what follows its separator.
     private func split(_ line: ArraySlice<UInt8>) -> (Bytes, ArraySlice<UInt8>)? {
         func value(in rest: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
-            guard !rest.isEmpty else { return rest }
+            // An empty value has lost the separator's space with the end of its line.
+            if rest.isEmpty || Self.separators.contains(Array(rest) + Array(" ".utf8)) { return [] }
             return Self.separators.first { rest.starts(with: $0) }.map { rest.dropFirst($0.count) }
         }
         if var rest = Self.quoted(line), let name = Self.nextLiteral(in: &rest) {

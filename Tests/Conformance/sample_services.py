@@ -90,7 +90,8 @@ def candidate():
     for url in itertools.cycle(ENDPOINTS):
         if MISTAKE != "never-resigns":
             flag.unlink(missing_ok=True)
-        time.sleep(0.2)
+        # One that wrongly keeps its role lets the other copy win.
+        time.sleep(3 if flag.exists() else 0.2)
         with suppress(*ERRORS):
             campaign(url, flag)
 

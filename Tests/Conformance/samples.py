@@ -57,6 +57,7 @@ SERVICE_SAMPLES = [
     ("no-failover", "cache", "failover", "one-member"),
     ("retry-storm", "cache", "outage", "no-pause"),
     ("two-leaders", "candidate", "leaders", "never-resigns"),
+    ("two-leaders", "candidate", "lease", "never-resigns"),
     ("no-leader", "candidate", "leaders", "no-lease"),
 ]
 CORRECT_SERVICES = sorted({(program, scenario) for _, program, scenario, _ in SERVICE_SAMPLES} | {("cache", "mixed")})

@@ -47,6 +47,7 @@ FORMATS = {
     "Python lines": '"\\n".join(f"{k.encode()} {v.encode()}" for k, v in keys.items())',
     "relative keys": '"\\n".join(f"{k[8:]}: {v}" for k, v in keys.items())',
     "assignments": '"\\r\\n".join(f"{k}={v}" for k, v in keys.items())',
+    "Go": 'json.dumps([{"Key": k, "Value": v} for k, v in keys.items()])',
     "etcdctl": '"\\n".join(f"{k}\\n{v}" for k, v in keys.items())',
 }
 SHOW_IN_EACH_FORMAT = """
