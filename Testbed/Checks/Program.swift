@@ -50,7 +50,7 @@ final class Program {
         updates = UpdateChecker(journal, watches)
         logins = LoginChecker(journal)
         progress = ProgressChecker(journal)
-        storms = StormChecker(journal, watches)
+        storms = StormChecker(journal)
         leaders = LeaderChecker(journal)
         followed = FollowedKeys(journal)
         ruleCheckers = [

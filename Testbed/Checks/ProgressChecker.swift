@@ -24,8 +24,11 @@ final class ProgressChecker: Checker {
     /// A program with watches or leases may have no reason to read or write.
     private var isAwaited: Bool { interruption?.isAwaited == true && journal.test.features.isEmpty }
 
-    /// Whether no request has succeeded since the latest fault began.
-    var isStalled: Bool { interruption?.isAwaited == true && !faults.isEmpty }
+    /// Whether a request has succeeded shortly before the latest fault began, and none since.
+    var isStalled: Bool {
+        guard let interruption, interruption.isAwaited, let lastSuccess else { return false }
+        return !faults.isEmpty && interruption.time.since(lastSuccess.time) < journal.grace
+    }
 
     /// Expects another request, unless the program has asked for the fault, and may be waiting for its end.
     ///

@@ -23,28 +23,30 @@ final class StormChecker: Checker {
     private static let secondsMin = 3
 
     private let journal: Journal
-    private let watches: WatchChecker
+    /// The number of watches on each open stream.
+    private var watchCounts: [ObjectIdentifier: Int] = [:]
     private var seconds: [Int: Second] = [:]
     private(set) var failureCount = 0
 
-    init(_ journal: Journal, _ watches: WatchChecker) {
-        self.journal = journal
-        self.watches = watches
-    }
+    init(_ journal: Journal) { self.journal = journal }
 
     var expectations: [Expectation] { [] }
 
     func observe(_ observation: Observation) {
+        let stream = ObjectIdentifier(observation.call)
+        if case .ended = observation { watchCounts[stream] = nil }
         switch observation {
         case .ended(let call, .broken): failed(call.client)
         case .ended(let call, .status(let status)) where status != .ok: failed(call.client)
         case .response(let call, let message) where call.method == .watch:
             let response = ReceivedWatchResponse(valid: message) ?? .empty
+            watchCounts[stream, default: 0] +=
+                (response.created ? 1 : 0) - (response.canceled ? 1 : 0)
             if response.compactRevision > 0 || response.created && response.canceled {
                 failed(call.client)
             } else if response.created {
                 var second = current(of: call.client)
-                second.peak = max(second.peak, watches.live.count)
+                second.peak = max(second.peak, watchCounts.values.reduce(0, +))
                 seconds[call.client.lane] = second
             }
         default: break

@@ -99,7 +99,7 @@ final class Subject {
         let command = UserCommand(
             flag: "--leads", command: text, environment: environment, in: workspace)
         let leaders = injector.program.leaders
-        leaders.record(copy, leads: false, asked: .now)
+        leaders.hasCommand = true
         injector.runBeside {
             while true {
                 let asked = Moment.now

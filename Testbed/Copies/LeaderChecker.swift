@@ -16,14 +16,16 @@ final class LeaderChecker: Checker {
     private static let overlapMin = UInt64.milliseconds(300)
     /// How long a second leader is looked for.
     static let observationTime = 5 * overlapMin
+    private static let longTTL = "a TTL is too long to wait for a failover; raise --grace"
 
     private let journal: Journal
     /// The copies that lead at present, the longest first.
     private(set) var reigns: [Reign] = []
     /// When each copy last ceased to lead, by its number.
     private(set) var abdications: [Int: Moment] = [:]
-    /// Whether any copy has been asked.
-    private(set) var isInUse = false
+    /// Whether `--leads` asks the copies.
+    var hasCommand = false
+    private var hasResponses = false
     /// Since when no copy leads; nil before the first leader, and after a finding.
     private var vacancy: (since: Moment, last: Copy)?
     private var ttl: UInt64 = 0
@@ -32,6 +34,8 @@ final class LeaderChecker: Checker {
     private var awaitsHandover = false
 
     init(_ journal: Journal) { self.journal = journal }
+
+    var isInUse: Bool { hasCommand || hasResponses }
 
     /// How long a paused or restarted copy may take to notice that another leads.
     var noticeTime: UInt64 { journal.grace / 3 }
@@ -64,7 +68,7 @@ final class LeaderChecker: Checker {
 
     /// Records the response of a copy that was asked at `asked`.
     func record(_ copy: Copy, leads: Bool, asked: Moment) {
-        isInUse = true
+        hasResponses = true
         let index = reigns.firstIndex { $0.copy === copy }
         guard leads, copy.isRunning, asked > copy.resumed else {
             guard let index else { return }
@@ -90,6 +94,7 @@ final class LeaderChecker: Checker {
         let from = ([new.from, excusedUntil] + noticed).max() ?? new.from
         let to = min(old.to, new.to)
         guard to > from.after(microseconds: Self.overlapMin) else { return }
+        if awaitsHandover, ttl > ttlMax { return journal.leaveUndecided(.twoLeaders, Self.longTTL) }
         var evidence = [old, new].map {
             "From \($0.from.text), \($0.copy.name) said that it leads."
         }
@@ -105,8 +110,7 @@ final class LeaderChecker: Checker {
     func reportVacancy(since: Moment, after last: Copy) {
         vacancy = nil
         guard ttl <= ttlMax else {
-            return journal.leaveUndecided(
-                .noLeader, "a TTL is too long to wait for a failover; raise --grace")
+            return journal.leaveUndecided(.noLeader, Self.longTTL)
         }
         let evidence = [
             "From \(since.text), \(last.name) did not lead or could not reach the cluster.",
@@ -123,7 +127,7 @@ final class LeaderChecker: Checker {
     }
 
     func forget() {
-        isInUse = false
+        hasResponses = false
         awaitsHandover = false
         reigns = []
         vacancy = nil

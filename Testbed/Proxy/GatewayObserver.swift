@@ -22,8 +22,8 @@ final class GatewayObserver: Observer {
     }
 
     private let decoder = HTTP1Decoder()
-    /// The bytes of a watch's message that has not arrived in full.
-    private var incomplete: [UInt8] = []
+    /// What has come on a watch since it was last between two messages.
+    private var incomplete: (bytes: [UInt8], observations: [Observation]) = ([], [])
     /// The exchange whose request is arriving.
     private var newest: Exchange?
     /// Exchanges without a complete response, oldest first; an element is nil for a path outside the gateway.
@@ -61,6 +61,7 @@ final class GatewayObserver: Observer {
 
     func readFromMember(_ bytes: [UInt8]) -> [Segment] {
         let oldest = exchanges.first ?? nil
+        var output = bytes
         var observations: [Observation] = []
         for part in decoder.responseParts(in: bytes) ?? [] {
             let exchange = exchanges.first ?? nil
@@ -81,12 +82,14 @@ final class GatewayObserver: Observer {
                 observations.append(.ended(exchange.call, .status(exchange.status)))
             }
         }
-        var output = bytes
         if oldest?.call.method == .watch {
-            incomplete += bytes
-            output = []
-            if oldest?.response.isEmpty == true { swap(&output, &incomplete) }
-            output = splittingLargeChunks(output)
+            incomplete.bytes += bytes
+            incomplete.observations += observations
+            guard oldest?.response.isEmpty == true else { return [] }
+            (output, observations) = (
+                splittingLargeChunks(incomplete.bytes), incomplete.observations
+            )
+            incomplete = ([], [])
         }
         return [
             Segment(

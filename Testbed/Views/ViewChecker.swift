@@ -85,18 +85,24 @@ final class ViewChecker: Checker {
         epoch = history.epoch
         failure = nil
         let ranges = followed.ranges
-        var entries: [Bytes: Set<Fingerprint>] = [:]
-        // Keys without their prefix come second, since a value may be such a name.
-        for prefixes in [[[]], ranges.flatMap { [$0.start.array, $0.start.array + "/".utf8] }]
-        where entries.isEmpty {
-            entries =
-                ViewText(text) { name in
-                    prefixes.lazy.map { Bytes($0 + name) }.first { history.versions[$0] != nil }
-                }.entries
+        func read(prefixes: [[UInt8]]) -> [Bytes: Set<Fingerprint>] {
+            ViewText(text) { name in
+                prefixes.lazy.map { Bytes($0 + name) }.first { history.versions[$0] != nil }
+            }.entries
+        }
+        var entries = read(prefixes: [[]])
+        // Only a range without any full key may lack its prefix, since a value can look like such a name.
+        let starts = ranges.filter {
+            $0.end != .single && !entries.keys.contains(where: $0.contains)
+        }
+        .map { $0.start.array }
+        if !starts.isEmpty {
+            entries.merge(read(prefixes: starts + starts.map { $0 + "/".utf8 })) { full, _ in full }
         }
         shownRanges.formUnion(ranges.filter { entries.keys.contains(where: $0.contains) })
         if !showsValues, Self.hasStoredValue(entries, in: history) {
             showsValues = true
+            showsOwnKeys = false
             provenKeys = []
         }
         let earlier = regressed

@@ -120,9 +120,11 @@ class Testbed:
         """Waits for all faults, and fails the test unless the program was judged and has passed."""
         report = _request(self._url, "POST", "/verdict", self._test_name)
         if self._reporters:
-            self.stop_reporting()
-            # A view that came after the verdict would count for the next test.
-            _request(self._url, "POST", "/forget")
+            try:
+                self.stop_reporting()
+            finally:
+                # A view that came after the verdict would count for the next test.
+                _request(self._url, "POST", "/forget")
         self._checked_count += len(report["faults"])
         if report["verdict"] != "passed" and (report["faults"] or report["findings"]):
             summary = report["summary"].strip()
