@@ -164,7 +164,7 @@ def run(options: argparse.Namespace, name: str, version: str, flags: list[str]) 
 def compare(options: argparse.Namespace, name: str) -> tuple[str, str]:
     """Runs a pair or a case with copies, and returns its outcome and the details."""
     if copies := COPIES.get(name):
-        # The warmup lets a replica catch up, since it must not take over before.
+        # The warmup lets a replica catch up before each trial, since it must not take over before.
         flags = ["--copies=2", "--warmup=30s", f"--leads={copies.leads}", f"--trials={options.trials or copies.trials}"]
         result = run(options, name, copies.version, flags)
         return "as expected" if copies.expected in (result.verdict, *result.rules) else "UNEXPECTED", str(result)
