@@ -9,11 +9,12 @@ import sys
 
 import pytest
 
+from etcdctl import TOOLS
 from samples import CORRECT_SERVICES, SERVICE_SAMPLES, SERVICES, rules, run, run_service
 
 pytestmark = pytest.mark.cluster
-# The gate has one sample of each rule, except for the storm, which an overloaded host slows down too much.
-# `make testbed-seeds` has the others.
+ETCDCTL = TOOLS / "bin/etcdctl-3.5"
+# `make testbed-seeds FLAGS=--wrong` also has these, of which the storm needs a host that is not overloaded.
 WRONG = [sample for sample in SERVICE_SAMPLES if sample[3] not in ("truncates", "empty-is-deleted", "no-pause")]
 
 
@@ -83,6 +84,19 @@ def test_a_program_that_parses_values_gets_valid_ones(tmp_path):
     faults = scenario(tmp_path, "fault stall last 1s\n")
     done = run_service("cache", faults, 1, "parses-values", [values, "--grace=15s"])
     assert (done.returncode, done.report["remarks"], done.report["rules"]["stale-view"]) == (0, [], "passed")
+
+
+def test_copies_of_a_cache_need_no_leader(tmp_path):
+    faults = scenario(tmp_path, "grace 9s\nfault crash last 1s\n")
+    done = run("--copies=2", f"--view=cat {tmp_path}/view.$MARTLET_TESTBED_COPY", f"--scenario={faults}",
+               "--", sys.executable, SERVICES, "cache", tmp_path)
+    assert (done.returncode, done.report["rules"]["no-leader"]) == (0, "not-exercised"), done.stderr
+
+
+def test_a_key_that_the_program_has_written_keeps_its_value():
+    script = "$0 put /me mine; $0 watch /me"
+    done = run("--scenario=busy", "--grace=2s", "--stop", "--", "sh", "-c", script, ETCDCTL)
+    assert (done.report["verdict"], done.stdout) == ("fault-missed", "OK\n"), done.stderr
 
 
 def test_a_view_that_shows_nothing_does_not_pass():
