@@ -36,8 +36,9 @@ struct ReplayPipeline {
     private static let queueMillisecondsMax: UInt64 = 100
     private static let gapMicrosecondsMax: UInt64 = 1000
     private static let sparesMax: Int64 = 12
-    /// The bytes of a call that offers several revisions. These also share etcd's `--max-txn-ops`, so each operation
-    /// or condition counts as at least `operationSize`.
+    /// The bytes of a call that offers several revisions.
+    ///
+    /// These also share etcd's `--max-txn-ops`, so each operation or condition counts as at least `operationSize`.
     private static let offerSizeMax = 8 << 10
     private static let operationSize = offerSizeMax / ReplayedRevision.operationsMax
 
