@@ -77,6 +77,7 @@ PARTS = [
     shared("browser"),
     shared("v2"),
     shared("testbed-seeds", "FLAGS='--seeds 5'"),
+    shared("testbed-pairs"),
     shared("try-packages", f"SUITES=bookworm {KUBE}", WITH_KUBE, root),
     shared("later-etcd", "", SERVER, binary("ETCD_3_6")),
     shared("upgrade", f"OLD={FOLDER / PREVIOUS}/martlet", (*SERVER, "previous-release")),
