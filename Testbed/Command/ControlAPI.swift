@@ -18,7 +18,7 @@ final class ControlAPI {
     private let hasAuthentication: Bool
     private let report: () -> Report
     /// When the test last said whether each copy leads, by its number; it has looked again since.
-    private var lastAnswers: [Int: Moment] = [:]
+    private var lastResponses: [Int: Moment] = [:]
 
     var url: String { port.url }
 
@@ -108,7 +108,7 @@ final class ControlAPI {
         guard let json = ViewText.json(body), case .boolean(let leads) = json else {
             throw TestbedError("the body must be true or false")
         }
-        let asked = lastAnswers.updateValue(.now, forKey: copy.number) ?? .now
+        let asked = lastResponses.updateValue(.now, forKey: copy.number) ?? .now
         injector.program.leaders.record(copy, leads: leads, asked: asked)
     }
 

@@ -12,7 +12,7 @@ final class LeaderChecker: Checker {
         var to: Moment
     }
 
-    /// A shorter overlap could be made of several handovers between two responses.
+    /// A shorter overlap could be made of several changes of the leader between two responses.
     private static let overlapMin = UInt64.milliseconds(300)
     /// How long a second leader is looked for.
     static let observationTime = 5 * overlapMin
@@ -31,7 +31,7 @@ final class LeaderChecker: Checker {
     private var ttl: UInt64 = 0
     private var excusedUntil = Moment.zero
     /// Whether the leader has kept its role since the testbed last took its lease or its key.
-    private var awaitsHandover = false
+    private var awaitsAbdication = false
 
     init(_ journal: Journal) { self.journal = journal }
 
@@ -45,7 +45,7 @@ final class LeaderChecker: Checker {
     private var ttlMax: UInt64 { LeaseChecker.gracePeriodsMax * journal.grace }
 
     var expectations: [Expectation] {
-        let isExcused = isInUse && awaitsHandover && excusedUntil.age < Self.observationTime
+        let isExcused = isInUse && awaitsAbdication && excusedUntil.age < Self.observationTime
         return (vacancy == nil ? [] : [Expectation(rule: .noLeader, action: "elect a leader")])
             + (isExcused ? [Expectation(rule: .twoLeaders, action: "give up the leadership")] : [])
     }
@@ -63,7 +63,7 @@ final class LeaderChecker: Checker {
     /// Allows two leaders for a while, because the testbed has ended a lease early or restored an older state.
     func excuse() {
         excusedUntil = Moment.now.after(microseconds: failoverTime)
-        awaitsHandover = !reigns.isEmpty
+        awaitsAbdication = !reigns.isEmpty
     }
 
     /// Records the response of a copy that was asked at `asked`.
@@ -74,8 +74,8 @@ final class LeaderChecker: Checker {
             guard let index else { return }
             reigns.remove(at: index)
             abdications[copy.number] = .now
-            if awaitsHandover, index == 0 {
-                awaitsHandover = false
+            if awaitsAbdication, index == 0 {
+                awaitsAbdication = false
                 journal.pass(.twoLeaders)
             }
             if reigns.isEmpty { vacancy = (.now, copy) }
@@ -94,7 +94,9 @@ final class LeaderChecker: Checker {
         let from = ([new.from, excusedUntil] + noticed).max() ?? new.from
         let to = min(old.to, new.to)
         guard to > from.after(microseconds: Self.overlapMin) else { return }
-        if awaitsHandover, ttl > ttlMax { return journal.leaveUndecided(.twoLeaders, Self.longTTL) }
+        if awaitsAbdication, ttl > ttlMax {
+            return journal.leaveUndecided(.twoLeaders, Self.longTTL)
+        }
         var evidence = [old, new].map {
             "From \($0.from.text), \($0.copy.name) said that it leads."
         }
@@ -128,7 +130,7 @@ final class LeaderChecker: Checker {
 
     func forget() {
         hasResponses = false
-        awaitsHandover = false
+        awaitsAbdication = false
         reigns = []
         vacancy = nil
     }

@@ -86,9 +86,8 @@ final class GatewayObserver: Observer {
             incomplete.bytes += bytes
             incomplete.observations += observations
             guard oldest?.response.isEmpty == true else { return [] }
-            (output, observations) = (
-                splittingLargeChunks(incomplete.bytes), incomplete.observations
-            )
+            output = splittingLargeChunks(incomplete.bytes)
+            observations = incomplete.observations
             incomplete = ([], [])
         }
         return [

@@ -98,7 +98,9 @@ struct ReplayPipeline {
 
     /// The oldest revision that fits into the call for `next`, and its transaction, whose failure offers the others.
     private func offer(endingWith last: Sent) -> (first: Int64, transaction: TxnRequest) {
-        var (first, offer, size) = (next, last.transaction, last.size)
+        var first = next
+        var offer = last.transaction
+        var size = last.size
         while next - first < spares, let earlier = unconfirmed[first - 1],
             size + earlier.size <= Self.offerSizeMax
         {
