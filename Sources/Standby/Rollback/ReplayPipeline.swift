@@ -79,14 +79,15 @@ struct ReplayPipeline {
     mutating func send(_ changes: ReplayedRevision) {
         let transaction = changes.transaction(after: unconfirmed[next - 1]?.effect)
         let operationCount = max(changes.count, transaction.compare.count)
-        let size = max(transaction.encoded().count, operationCount * Self.operationSize)
+        let alone = transaction.encoded()
+        let size = max(alone.count, operationCount * Self.operationSize)
         let sent = Sent(
             transaction: transaction, effect: changes.effect,
             size: open.isEmpty ? Self.offerSizeMax : size,
             isExecuted: unconfirmed[next]?.isExecuted ?? false)
         unconfirmed[next] = sent
         let (first, offer) = offer(endingWith: sent)
-        let request = offer.encoded()
+        let request = first == next ? alone : offer.encoded()
         if !open.isEmpty, gapMicroseconds > 0 { host.sleep(microseconds: gapMicroseconds) }
         open.append(
             Call(
