@@ -6,7 +6,7 @@ import SimulationShared
 extension Injector {
     /// The processes that a member serves, or else the one whose request has triggered the fault.
     func clients(of member: Member, for fault: Fault) -> [Client] {
-        let connected = proxy.connections.filter { $0.member === member }.map { $0.client }
+        let connected = connections(to: member).map { $0.client }
         return connected.isEmpty ? [fault.call?.client].compactMap { $0 } : connected
     }
 

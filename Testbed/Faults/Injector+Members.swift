@@ -5,7 +5,7 @@ import Formatting
 import SimulationShared
 
 extension Injector {
-    private func connections(to member: Member) -> [Connection] {
+    func connections(to member: Member) -> [Connection] {
         proxy.connections.filter { $0.member === member }
     }
 

@@ -53,8 +53,6 @@ extension RequestOp {
 }
 
 extension KeyBounds {
-    static func only(_ key: Bytes) -> KeyBounds { KeyBounds(start: key, end: .single) }
-
     /// Whether these are the same keys as `other`, or include its single key.
     func covers(_ other: KeyBounds) -> Bool {
         self == other || other.end == .single && contains(other.start)

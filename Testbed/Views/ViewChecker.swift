@@ -150,7 +150,8 @@ final class ViewChecker: Checker {
         if values != nil, !matches.isEmpty {
             provenKeys.insert(key)
             showsOwnKeys =
-                showsOwnKeys || TestKeys.isOwn(key) || followed.ranges.contains(.only(key))
+                showsOwnKeys || TestKeys.isOwn(key)
+                || followed.ranges.contains(KeyBounds(start: key, end: .single))
         }
         // Equal values are ambiguous, so the oldest match counts as reached, and the newest as shown.
         let floor = reached[key] ?? 0
