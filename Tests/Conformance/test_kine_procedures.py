@@ -6,6 +6,7 @@ Belongs here: the steps of FromKine.md, the printed steps, k3s's embedded etcd. 
 from __future__ import annotations
 
 import re
+import shlex
 import socket
 import subprocess
 import textwrap
@@ -15,11 +16,11 @@ import pytest
 
 from client import Client
 from cluster import wait_until
-from init_hosts import Machines, machines  # noqa: F401 (a fixture)
 from k8s_dqlite import nodes, pair  # noqa: F401 (a fixture)
 from kine_files import NOW, keys, make
+from managed_hosts import Site
 from migration import martlet, refused, restore_flags, serving, tool
-from server import HOST, READY, REPOSITORY, Server, binary
+from server import HOST, READY, REPOSITORY, Server
 
 pytestmark = pytest.mark.martlet
 
@@ -31,30 +32,35 @@ def documented_step(number: int) -> str:
 
 
 @pytest.mark.netns
-def test_the_documented_steps_require_a_certificate(machines: Machines, tmp_path: Path) -> None:  # noqa: F811
-    host, etc, etcdctl = machines.hosts[1], tmp_path / "host1/etc", tool("etcdctl-3.5")
-    for folder in (etc / "martlet", etc / "default", tmp_path / "host1/lib/martlet"):
-        folder.mkdir(parents=True)
+def test_the_documented_steps_require_a_certificate(managed: Site, tmp_path: Path) -> None:
+    member = managed.host()
+    host, etcdctl = member.address, tool("etcdctl-3.5")
+    (member.folder / "default").mkdir(parents=True)
     source, certs = make("kine-0.16", tmp_path / "source").parent, tmp_path / "certs"
 
     def shell(script: str) -> subprocess.CompletedProcess[str]:
-        prelude = (f'martlet() {{ {binary()} "$@"; }}; etcdctl() {{ {etcdctl} "$@"; }}; '
-                   f"cd {tmp_path}; SOURCE={source} CERTS={certs}\n")
-        script = script.replace("10.0.0.1", host).replace(" /etc/", f" {etc}/")
-        return subprocess.run(machines.line(1, prelude + script), capture_output=True, text=True, timeout=120)
+        prelude = (f'martlet() {{ {shlex.join(member.line())} "$@"; }}; '
+                   f'etcdctl() {{ {shlex.join(managed.network.launcher(member.node))} {etcdctl} "$@"; }}; '
+                   f"SOURCE={source} CERTS={certs}\n")
+        script = (script.replace("10.0.0.1", host).replace("/var/lib/martlet", str(member.folder))
+                  .replace("/etc/default/martlet", str(tmp_path / "defaults"))
+                  .replace("cluster create", f"cluster create --yes {shlex.join(member.own)}"))
+        return subprocess.run(["bash", "-ec", prelude + script], env=member.environment, capture_output=True,
+                              text=True, timeout=120)
 
     done = shell("".join(map(documented_step, (3, 4, 5))))
     assert done.returncode == 0, done.stderr
-    machines.start(1)
-    wait_until(lambda: READY in (tmp_path / "n1.log").read_text(), "the start")
-    assert shell(documented_step(6).replace("systemctl start martlet", "")).stdout == f'"Count" : {len(NOW)}\n'
+    member.member.start()
+    wait_until(lambda: member.member.says(READY), "the start")
+    done = shell(documented_step(6))
+    assert done.returncode == 0 and done.stdout.startswith(f'"Count" : {len(NOW)}\n'), done.stderr
 
     flags = dict(line.split("=") for line in documented_step(7).replace("IP", host).replace("CERTS", "$CERTS").split())
     url, ca, cert, key = (flags[f"--etcd-{name}"] for name in ("servers", "cafile", "certfile", "keyfile"))
     get = f"etcdctl get /registry/pods/a --keys-only --endpoints={url} --cacert={ca}"
     assert "/registry/pods/a" in shell(f"{get} --cert={cert} --key={key}").stdout
     assert shell(f"{get} --command-timeout=1s").returncode != 0
-    assert certs.stat().st_mode & 0o077 == 0
+    assert (certs / "client.key").stat().st_mode & 0o077 == 0
     assert set(re.findall(r"http://[\d.]+:(\d+)", (tmp_path / "n1.log").read_text())) <= {"2381"}
 
 

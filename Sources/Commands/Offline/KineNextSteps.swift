@@ -43,9 +43,9 @@ struct KineNextSteps {
         case .martlet:
             (
                 """
-                Next, start martlet with --watch-progress-notify-interval=5s and mutual TLS for clients and peers.
-                "martlet init" creates its settings, and "martlet cert add-client apiserver" the API server's files.
-                If this import lacked that member's --name and https --initial-advertise-peer-urls, repeat it first.
+                Next, run martlet with --watch-progress-notify-interval=5s and mutual TLS for clients and peers.
+                After an import into /var/lib/martlet/default, "martlet cluster create" sets up TLS, and
+                "martlet ca issue apiserver --out DIR" writes the API server's files.
                 """, "martlet"
             )
         case .etcd(let file):
