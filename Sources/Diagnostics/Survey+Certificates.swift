@@ -10,7 +10,7 @@ extension Survey {
             + [expiry, ownExpiry, expiringClients, clientCA].compactMap { $0 }
     }
 
-    private var isManaged: Bool { reporting.contains { $0.report.ca != nil } }
+    var isManaged: Bool { reporting.contains { $0.report.ca != nil } }
 
     /// The clients that are connected with a certificate whose CA is no longer trusted, each as "NAME at ADDRESS".
     package var orphanedClients: [String] {

@@ -115,7 +115,9 @@ extension Survey {
         let compaction =
             "Run \"etcdctl compaction \(newest?.revision ?? 0)\". If that is not enough, delete keys that are not "
             + "needed (\"martlet top\" lists the largest prefixes) and compact at the new revision, or raise "
-            + "--quota-backend-bytes."
+            + (isManaged
+                ? "the quota with \"martlet config set quota-backend-bytes=SIZE\"."
+                : "--quota-backend-bytes.")
         let etcd = newest?.isEtcd == true ? " Then run \"etcdctl defrag --cluster\"." : ""
         let disarm = hasAlarm ? " \"etcdctl alarm disarm\" clears the alarm." : ""
         return Finding(
@@ -204,8 +206,11 @@ extension Survey {
                     "No member has scheduled backups, and none has recently sent a snapshot to a client."
                 ],
                 fix:
-                    "Set --martlet-backup-dir on all members (see Backup.md), or run \"martlet snapshot save FILE\" "
-                    + "daily.")
+                    isManaged
+                    ? "Run \"martlet backup encrypt\", and then \"martlet config set backup-s3=s3://BUCKET/PREFIX "
+                        + "backup-continuous=true --send-credentials\". See Backup.md."
+                    : "Set --martlet-backup-dir on all members (see Backup.md), or run "
+                        + "\"martlet snapshot save FILE\" daily.")
         }
         guard age > 2 * Double(interval) + 60, successor == nil else { return nil }
         return Finding(

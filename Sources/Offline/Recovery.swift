@@ -176,9 +176,10 @@ package final class Recovery {
         return """
             \(path) is now member \(identity.member.idText) (\(name)) of the new cluster \
             \(identity.clusterID.idText).
-            Start it with its usual flags. Then, for each other member: etcdctl member add NAME \
-            --peer-urls=URL, empty its data directory, and start it with \
-            --initial-cluster-state=existing. With --martlet-members, only empty its data directory and start it.
+            Start it as usual. Then empty the data directory of each other member, and start that too. A new host \
+            joins with the command from "martlet token create".
+            With etcd's --initial-cluster flags, first run "etcdctl member add NAME --peer-urls=URL" for each \
+            member, and start it with --initial-cluster-state=existing.
             """
     }
 

@@ -231,8 +231,8 @@ struct BackupSource {
                 + "encrypted; the newest is \(last.path). \"martlet backup verify\" shows which one a restore uses"
         }
         return .refused(
-            "\(place) has no archive with a complete base\(others == nil ? ", and no scheduled backup" : ""). If the "
-                + "members have --martlet-backup-continuous, the leader's log says why\(others ?? "")"
+            "\(place) has no archive with a complete base\(others == nil ? ", and no scheduled backup" : ""). If "
+                + "continuous backup is on, the leader's log says why\(others ?? "")"
         )
     }
 

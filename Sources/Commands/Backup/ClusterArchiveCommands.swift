@@ -40,7 +40,7 @@ struct ClusterArchiveCommands {
             "off", "tell the cluster that it has no archive any more",
             """
             Ends the alerts of a cluster whose archive is no longer written. It also discards the backup settings
-            that a restored cluster has inherited. No member may have --martlet-backup-continuous. The files stay.
+            that a restored cluster has inherited. Continuous backup must be off on all members. The files stay.
             """, wait: nil
         ) { (command) throws(CommandError) in try command.disable() },
     ]
@@ -245,9 +245,9 @@ struct ClusterArchiveCommands {
         let configured = reports.filter { $0.has(.archives) }.map { name(of: $0.id, in: reports) }
         guard configured.isEmpty else {
             throw .refused(
-                "restart \(configured.joined(separator: ", ")) without --martlet-backup-continuous first: a leader "
-                    + "with that flag turns the archive on again. If it is a cluster setting, run "
-                    + "\"martlet config unset backup-continuous\" instead")
+                "a leader would turn the archive on again: run \"martlet config set backup-continuous=false\", or "
+                    + "restart \(configured.joined(separator: ", ")) without --martlet-backup-continuous first"
+            )
         }
         for member in reports.first?.members ?? []
         where !reports.contains(where: { $0.id == member.id }) {

@@ -74,7 +74,7 @@ struct ClusterFolder {
         guard trusted.isEmpty || trusted.contains(where: { $0.belongs(to: ca.key) }) else {
             throw .refused(
                 "\(path)/ca holds a CA that no other folder trusts, so nothing was changed: put this cluster's "
-                    + "CA back, or see \"Rotate the CA\" in Security.md")
+                    + "CA back, or see \"Rotate the CA\" in OwnCertificates.md")
         }
         return ca
     }

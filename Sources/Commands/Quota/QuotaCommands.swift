@@ -22,7 +22,7 @@ enum QuotaCommands {
                 summary: """
                     Limits the keys under PREFIX, on a running cluster. A write that would exceed a limit fails with
                     "database space exceeded", and other prefixes are not affected. Setting a rule again replaces all
-                    of its limits. A size is written as 500MB, 512Mi, or 25% of the present --quota-backend-bytes.
+                    of its limits. A size is written as 500MB, 512Mi, or 25% of the store's present quota.
                     \(connecting)
                     """,
                 fileCount: 1,

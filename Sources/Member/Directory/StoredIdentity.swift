@@ -22,7 +22,7 @@ package struct StoredIdentity: Equatable, Sendable {
     package var encryptsBackups = false
 
     private static let encryptionLine =
-        "backups are encrypted, so releases before 0.11.0 must not run this member: see Upgrade.md"
+        "backups are encrypted, so releases before 0.11.0 must not run this member: see OlderReleases.md"
 
     /// The file size limit; the largest member list that `ClusterLimits` allows takes 265 KiB.
     static let bytesMax: UInt64 = 1 << 20

@@ -13,9 +13,9 @@ extension ServerNode {
     /// Logged when this member learns of its removal; up to the colon it is etcd's text, which start scripts match.
     static let removedText: Logger.Message =
         """
-        the member has been permanently removed from the cluster: stopping. If you removed it, it can rejoin with \
-        "etcdctl member add" and an empty data directory. If nobody removed it, do not add it: see "Unmounted data \
-        disk" in Troubleshooting.md
+        the member has been permanently removed from the cluster: stopping. If you removed it, it can return as a \
+        new member: see "Join again" in ManagedCA.md, or use "etcdctl member add" and an empty data directory. If \
+        nobody removed it, do not add it: see "Unmounted data disk" in Troubleshooting.md
         """
 
     private static func log(_ decision: OversizedBatch.Decision, index: LogIndex, _ logger: Logger)
@@ -93,13 +93,13 @@ extension ServerNode {
         case .diskFull(false): logger.info("the disk has space again")
         case .quotaNear(let bytes, let quota):
             logger.warning(
-                "the quota is nearly used up: compact, delete, or raise --quota-backend-bytes",
+                "the quota is nearly used up: compact, delete, or raise quota-backend-bytes",
                 metadata: ["in-use": "\(bytes)", "quota": "\(quota)"])
         case .quotaReached(true):
             logger.error(
                 """
                 the quota is used up: puts are refused until deletions and a compaction have freed space, or \
-                --quota-backend-bytes is raised
+                quota-backend-bytes is raised
                 """)
         case .quotaReached(false): logger.info("the database is below the quota again")
         case .format(let format, let isAccepted): log(format, isAccepted: isAccepted, logger)

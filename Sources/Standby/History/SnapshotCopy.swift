@@ -72,7 +72,7 @@ extension StandbyStore {
         bytes += bytes / 8
         guard bytes <= options.quotaBytes ?? .max else {
             throw .failed(
-                "the source's data needs about \(Units.size(bytes)): raise the standby's --quota-backend-bytes"
+                "the source's data needs about \(Units.size(bytes)): raise the standby's quota-backend-bytes"
             )
         }
         return max(last, snapshot.bumpedRevision)
