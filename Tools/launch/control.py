@@ -26,7 +26,7 @@ KUBERNETES = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "ku
 WHERE_FROM = """\
     KUBE_BIN must name a directory with kube-apiserver, kube-controller-manager, kube-scheduler and kubectl.
     They are in kubernetes-server-linux-amd64.tar.gz of any Kubernetes release, under kubernetes/server/bin. To
-    build them from Debian's source package `kubernetes`, see Documentation/internals/Testing.md, "Failover demo"."""
+    build them from Debian's source package `kubernetes`, see Tests/Conformance/README.md."""
 
 
 def find_tools(kube_bin: Path | None) -> dict[str, str]:
