@@ -29,7 +29,7 @@ Every server flag has an environment variable, such as ETCD_DATA_DIR for \\-\\-d
 .I /etc/martlet/martlet.env
 Environment variables for
 .BR martlet.service ,
-as "martlet init" writes them.
+as "martlet cluster create" and "martlet cluster join" write them.
 .TP
 .I /etc/default/martlet
 More variables, which override those.
@@ -56,9 +56,9 @@ class Flag:
         """What may stand behind it: "nothing", "folder", "file" or "text"."""
         if not self.value:
             return "nothing"
-        if self.name.endswith("dir") or self.name == "out":
+        if self.name.endswith("dir"):
             return "folder"
-        files = ("-file", "-audit-log", "cacert", "cert", "key", "output")
+        files = ("-file", "-audit-log", "cacert", "cert", "key", "out")
         return "file" if self.name.endswith(files) else "text"
 
 
@@ -126,7 +126,7 @@ def read(martlet: str) -> Program:
     head, *parts = re.split(r"^(?=[A-Z].*:\n  --)", text, flags=re.MULTILINE)
     groups = [Section(part.split(":\n")[0], "", flags_in(part)) for part in parts]
     version = re.search(r"martlet Version: (\S+)", said(martlet, "--version"))[1]
-    program = Program(version, head.strip().split("\n\n")[2:], groups, [])
+    program = Program(version, head.strip().split("\n\n")[-1:], groups, [])
     known = {flag.name: flag for flag in program.flags}
     for usage in re.findall(r"^  martlet (.*?)  ", head, re.MULTILINE):
         command = Section(usage, "")

@@ -100,7 +100,7 @@ try_managed() {
   passed 'replaced a host at a new address with 2 commands'
 
   at n2 "$(documented 'martlet token create')"
-  at n5 "$(runbook 'Join again' | sed "s/^martlet join.*/$(invitation) --replace=n5/")"
+  at n5 "$(runbook 'Join again' | sed "s/^martlet cluster join.*/$(invitation) --replace=n5/")"
   passed 'joined a host again'
 
   at n5 "$(documented 'martlet ca issue')"

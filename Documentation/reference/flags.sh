@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# flags.sh: regenerates the flag table in Flags.md from `martlet --help`.
+# flags.sh: regenerates the flag table in Flags.md from `martlet help flags`.
 #   Documentation/reference/flags.sh [MARTLET]     default: .build/release/martlet
 # Belongs here: turning help text into a table. Never here: flag descriptions, which are in the
 # flag table in Sources/Settings, which --help prints.
@@ -10,7 +10,7 @@ PAGE=$HERE/Flags.md
 TABLE=$(mktemp)
 trap 'rm -f "$TABLE" "$PAGE.new"' EXIT
 
-"$MARTLET" --help | awk '
+"$MARTLET" help flags | awk '
   # Adjacent flags with no description and the same reason share a row.
   function put() {
     if (names != "") printf "| %s | %s | %s |\n", names, shown, rest
@@ -43,7 +43,6 @@ trap 'rm -f "$TABLE" "$PAGE.new"' EXIT
     }
     flag = ""; help = ""
   }
-  /^Commands/ { next }
   /^[A-Z].*:$/ { emit(); put(); printf "\n**%s**\n\n| flag | default | status | description |\n|---|---|---|---|\n", substr($0, 1, length($0) - 1); next }
   /^  --/ {
     emit(); flag = $1; standard = ""

@@ -12,6 +12,8 @@ internal import Settings
 struct CommandFlag: Sendable {
     let name: String
     let short: String?
+    /// The spellings of earlier releases, which still work, but which no help text shows.
+    let formerNames: [String]
     let isBoolean: Bool
     /// Whether repeating it adds to a comma-separated list; otherwise the last value counts.
     let isList: Bool
@@ -21,9 +23,10 @@ struct CommandFlag: Sendable {
     let help: String
 
     init(
-        _ name: String, short: String? = nil, default defaultText: String, isList: Bool = false,
-        implied: String? = nil, help: String
+        _ name: String, short: String? = nil, formerly formerNames: [String] = [],
+        default defaultText: String, isList: Bool = false, implied: String? = nil, help: String
     ) {
+        self.formerNames = formerNames
         impliedText = implied
         self.isList = isList
         self.name = name
@@ -32,6 +35,9 @@ struct CommandFlag: Sendable {
         self.defaultText = defaultText
         self.help = help
     }
+
+    static let yes = CommandFlag(
+        "yes", short: "y", default: "false", help: "Do not ask for confirmation.")
 }
 
 /// A command's syntax and help text.
@@ -48,6 +54,8 @@ struct CommandSpec: Sendable {
     let flags: [CommandFlag]
     /// The server flags that the command also accepts, with the same meaning.
     var shared: [String] = []
+    /// The names of flags that only exist for older scripts, and that no help text shows.
+    var hidden: [String] = []
 
     /// The command's name, taken from the start of `usage`.
     var name: String {
@@ -62,7 +70,7 @@ struct CommandSpec: Sendable {
 
     var help: String {
         var lines = ["usage: martlet \(usage) [flags]", "", summary, "", "flags:"]
-        for flag in flags {
+        for flag in flags where !hidden.contains(flag.name) {
             let value = flag.isBoolean ? "" : flag.impliedText == nil ? " VALUE" : " [VALUE]"
             let suffix = flag.defaultText.isEmpty ? "" : " (default \(flag.defaultText))"
             let short = flag.short.map { "-\($0), " } ?? ""
@@ -75,6 +83,17 @@ struct CommandSpec: Sendable {
             lines.append("the same as for the server: \(isAll ? "all of its flags" : names)")
         }
         return lines.joined(separator: "\n")
+    }
+
+    /// The error for a flag that the command does not have, which suggests the nearest one.
+    fileprivate func unknownFlag(_ name: String) -> CommandError {
+        let shown = flags.filter { !hidden.contains($0.name) }
+        let names = shown.map(\.name) + shared + shown.flatMap(\.formerNames) + ["help"]
+        guard let nearest = Spelling.nearest(to: name, among: names) else {
+            return .usage("unknown flag --\(name); see martlet \(self.name) --help")
+        }
+        let current = shown.first { $0.formerNames.contains(nearest) }?.name ?? nearest
+        return .usage("unknown flag --\(name); did you mean --\(current)?")
     }
 }
 
@@ -101,13 +120,13 @@ struct CommandFlags {
                 wantsHelp = true
                 continue
             }
-            let own = spec.flags.first { $0.name == name || $0.short == name }
+            let own =
+                spec.flags.first { $0.name == name || $0.short == name }
+                ?? spec.flags.first { $0.formerNames.contains(name) }
             let full = own?.name ?? name
             let server = own == nil ? FlagTable.flag(named: name) : nil
             let isShared = server.map { spec.shared.contains($0.name) } ?? false
-            guard own != nil || isShared else {
-                throw .usage("unknown flag --\(name); see martlet \(spec.name) --help")
-            }
+            guard own != nil || isShared else { throw spec.unknownFlag(name) }
             let text: String
             if let given {
                 text = given
@@ -154,6 +173,19 @@ struct CommandFlags {
 
     func isGiven(_ name: String) -> Bool {
         texts[name] != nil || sharedArguments.contains { $0.hasPrefix("--\(name)=") }
+    }
+
+    /// These flags, with the value of each given one in `names` under its new name.
+    func renaming(_ names: [String: String]) -> CommandFlags {
+        var renamed = self
+        renamed.texts = Dictionary(texts.map { (names[$0] ?? $0, $1) }) { $1 }
+        return renamed
+    }
+
+    /// The value of --timeout in milliseconds; nil if it is not given.
+    func timeout() throws(CommandError) -> Int? {
+        guard isGiven("timeout") else { return nil }
+        return Int(min(max(1, try duration("timeout").milliseconds), Int64(Int32.max)))
     }
 
     /// Throws a usage error with `reason` if any of these flags has a non-default value.

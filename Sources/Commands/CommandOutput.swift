@@ -4,7 +4,7 @@
 
 internal import Formatting
 
-/// The output format that `-w` selects.
+/// The output format of `martlet snapshot status`, which are those of etcdutl.
 enum WriteOutFormat: String, CaseIterable {
     case simple, table, json
 }

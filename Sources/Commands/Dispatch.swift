@@ -42,7 +42,11 @@ package func runMartlet(
         Console.printLine(versionText(calledBy: program))
         Console.finish(0)
     case .printHelp:
-        Console.printLine(isK8sDqlite ? HelpText.k8sDqlite() : HelpText.full())
+        // "kubectl exec -t POD -- etcd --help | grep FLAG" has a terminal too.
+        let isForPeople = Terminal.width != nil && !isEtcd(program)
+        Console.printLine(
+            isK8sDqlite
+                ? HelpText.k8sDqlite() : isForPeople ? HelpText.overview() : HelpText.full())
         Console.finish(0)
     case .run(let configuration, let warnings):
         let environment = ProcessArguments.environment

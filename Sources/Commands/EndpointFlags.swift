@@ -15,7 +15,13 @@ internal import Transport
 
 /// The connection settings of a client command, from etcdctl's flags.
 struct EndpointFlags {
-    static let all = [
+    static let all = ofEtcdctl + [timeoutFlag]
+    static let timeoutFlag = CommandFlag(
+        "timeout", default: "",
+        help:
+            "How long to wait for the response to each request, such as 2s. By default, long enough for an election."
+    )
+    static let ofEtcdctl = [
         CommandFlag(
             "endpoints", default: "127.0.0.1:2379",
             help:
@@ -43,6 +49,8 @@ struct EndpointFlags {
     private(set) var guessedURLs: [EndpointURL] = []
     /// Whether ETCDCTL_ENDPOINTS has named `urls`.
     private(set) var isFromVariable = false
+    /// How long to wait for each response, in milliseconds; nil leaves that to the command.
+    private(set) var timeout: Int?
     private var tls = ClientTLS()
     private var login: AuthenticateRequest?
     /// Whether a password may be sent without TLS; true if one of the initial `urls` is plain HTTP.
@@ -51,8 +59,11 @@ struct EndpointFlags {
     /// - Parameters:
     ///   - nodes: HOST:PORT of members that share one certificate; replaces --endpoints.
     ///   - source: the URLs of a standby's source; replaces --endpoints.
-    init(_ flags: CommandFlags, nodes: [String]? = nil, source: String? = nil) throws(CommandError)
+    ///   - timeout: replaces --timeout.
+    init(_ flags: CommandFlags, nodes: [String]? = nil, source: String? = nil, timeout: Int? = nil)
+        throws(CommandError)
     {
+        self.timeout = timeout == nil ? try flags.timeout() : timeout
         func given(_ name: String) -> String? {
             if name == "endpoints", let source { return source }
             guard !flags.isGiven(name) else { return flags.text(name) }
@@ -95,8 +106,10 @@ struct EndpointFlags {
 
     /// Uses the administrator's files in the output of `martlet init`, whatever the environment says.
     ///
-    /// - Parameter endpoints: empty for the client URLs of all members that have a folder.
-    init(administratorOf folder: ClusterFolder, endpoints: String) throws(CommandError) {
+    /// Without --endpoints, it uses the client URLs of all members that have a folder.
+    init(administratorOf folder: ClusterFolder, flags: CommandFlags) throws(CommandError) {
+        let endpoints = flags.text("endpoints")
+        timeout = try flags.timeout()
         let holder = ClusterFolder.Holder(name: ClusterFolder.administrator, member: nil)
         tls.trustedCAFile = folder.caFile
         tls.certificateFile = folder.certificateFile(of: holder)
@@ -110,7 +123,8 @@ struct EndpointFlags {
     /// Uses the address and the certificates of a member on this machine, whatever the environment says.
     init(local member: LocalMember) { applyDefaults(member) }
 
-    init(_ tls: ClientTLS, endpoints: String) throws(CommandError) {
+    init(_ tls: ClientTLS, endpoints: String, timeout: Int?) throws(CommandError) {
+        self.timeout = timeout
         self.tls = tls
         urls = try parse(MemberSeeds.words(of: endpoints))
     }
@@ -292,6 +306,11 @@ struct EndpointFlags {
         one.urls = [url]
         one.guessedURLs = []
         return one
+    }
+
+    /// When a wait that starts now ends, in monotonic nanoseconds.
+    func deadline(unlessGiven nanoseconds: UInt64) -> UInt64 {
+        MonotonicClock.nanoseconds + (timeout.map { UInt64($0) * 1_000_000 } ?? nanoseconds)
     }
 
     func target(_ url: EndpointURL) -> ClientTarget {

@@ -1,4 +1,4 @@
-// HelpText.swift: the text of --help, made from the flag table.
+// HelpText.swift: the text of --help, made from the tables of commands and flags.
 // Belongs here: layout. Never here: what a flag does (FlagTable*.swift).
 
 internal import Offline
@@ -12,15 +12,71 @@ enum HelpText {
         "auto-compaction-retention", "quota-backend-bytes", "martlet-backup-dir", "config-file",
     ]
 
-    /// The whole text, with a final newline.
+    /// The commands of ordinary life, which the overview lists.
+    private static let everyday: Set = [
+        "cluster create", "cluster join", "token create", "env", "config set", "config list",
+        "ca status", "ca issue", "ca renew", "ca withdraw", "ca rotate", "quota set", "status",
+        "events", "top", "shell", "backup encrypt", "backup now", "backup list", "backup verify",
+        "cluster restore", "recover", "history", "diff", "undo", "import", "forward on", "promote",
+        "rollback",
+    ]
+    private static let listTitle = "Commands (each has its own --help):"
+
+    /// What `--help` shows on a terminal: at most 60 lines of 100 columns.
+    static func overview() -> String {
+        let groups = grouped { everyday.contains($0.name) ? ["  \($0.name)", $0.purpose] : nil }
+        return """
+            Martlet is a replicated key-value store that replaces etcd. Use etcdctl to read and write keys.
+
+            Usage: martlet COMMAND [flags]
+                   martlet [flags]    run a member; without flags, a single node on localhost:2379
+
+            \(groups)
+
+            More help
+              martlet COMMAND --help    what a command does, and its flags
+              martlet help commands     all commands
+              martlet help flags        the flags of a member, which include etcd's
+            """
+    }
+
+    /// What `--help` shows to programs, which search it for flags; with a final newline.
     static func full() -> String {
+        """
+        Usage: martlet [flags]
+               martlet COMMAND [flags]
+               martlet --storage-dir DIR [flags]    replace k8s-dqlite; add --help for its flags
+
+        \(commands())
+
+        \(serverFlags())
+        """
+    }
+
+    /// All commands, grouped by task.
+    static func commands() -> String { "\(listTitle)\n\n\(grouped(row))" }
+
+    static func list(_ commands: [Command]) -> String {
+        ([listTitle] + TextTable.lines(commands.map { row($0.spec) })).joined(separator: "\n")
+    }
+
+    private static func row(_ spec: CommandSpec) -> [String] {
+        ["  martlet \(spec.usage)", spec.purpose]
+    }
+
+    /// One table with a heading for each task; it omits commands for which `cells` returns nil.
+    private static func grouped(_ cells: (CommandSpec) -> [String]?) -> String {
+        let groups = CommandGroup.all.map { ($0.title, $0.commands.map(\.spec).compactMap(cells)) }
+        var lines = TextTable.lines(groups.flatMap(\.1))[...]
+        return groups.filter { !$0.1.isEmpty }.map { title, rows in
+            defer { lines.removeFirst(rows.count) }
+            return ([title] + lines.prefix(rows.count)).joined(separator: "\n")
+        }.joined(separator: "\n\n")
+    }
+
+    /// The flags of a member, with a final newline.
+    static func serverFlags() -> String {
         let head = """
-            Usage: martlet [flags]
-                   martlet COMMAND [flags]
-                   martlet --storage-dir DIR [flags]    replace k8s-dqlite; add --help for its flags
-
-            \(Command.summary(of: Command.all))
-
             Without a command, runs one member of an etcd-compatible cluster. Each flag can also be set as an
             environment variable (ETCD_DATA_DIR for --data-dir) or as a key in the YAML file given by
             --config-file. Write flags as --flag value or --flag=value, and booleans as --flag or --flag=false.

@@ -40,7 +40,6 @@ enum MembersCommand {
                 --martlet-members and without data. Waits until all of them respond. If they already have a
                 cluster, does nothing (members without data join it), or fails if that cluster has no quorum.
                 On a member's machine it needs no flags, because it reads that member's configuration.
-                "martlet found" is an alias of this command.
                 """,
             fileCount: 0,
             flags: [

@@ -21,7 +21,7 @@ struct PeerCommandClient {
     /// A negative count only queries the desired size, and changes nothing.
     static var sizeQuery: DeclareMembersRequest { .with { $0.count = -1 } }
     /// A member that does not respond to a probe within this time counts as down.
-    private static let probeNanoseconds: UInt64 = 5_000_000_000
+    private let probeNanoseconds: UInt64
 
     init(_ flags: CommandFlags) throws(CommandError) {
         let isConfigured = !flags.sharedArguments.isEmpty || LocalMember.inEnvironment != nil
@@ -45,6 +45,7 @@ struct PeerCommandClient {
             )
         }
         deadline = try flags.deadline(after: "wait")
+        probeNanoseconds = UInt64(try flags.timeout() ?? 5000) * 1_000_000
         let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
         do {
             let tls = try configuration.loadedPeerTLS { _ in }
@@ -177,7 +178,7 @@ struct PeerCommandClient {
 
     /// The members that do not respond, have lost their data, or are cut off from the leader.
     func unavailableMembers(among members: [MemberRow]) -> [UInt64] {
-        let deadline = MonotonicClock.nanoseconds + Self.probeNanoseconds
+        let deadline = MonotonicClock.nanoseconds + probeNanoseconds
         let results = Parallel.map(members, until: deadline) {
             [peerRequests, urlTemplate] member -> Bool in
             var faults: [String] = []

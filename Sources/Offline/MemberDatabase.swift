@@ -37,7 +37,7 @@ package enum MemberDatabase {
             let root = try DataLayout(directory).root
             throw .refused(
                 "the log beside \(path) has newer writes than the file: nothing was changed. \"martlet export \(root) "
-                    + "--output FILE\" writes all the data to a file for \"martlet snapshot restore\""
+                    + "--out FILE\" writes all the data to a file for \"martlet snapshot restore\""
             )
         }
         try opened.pages.checkAll(in: directory)

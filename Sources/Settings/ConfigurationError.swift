@@ -23,7 +23,8 @@ package enum ConfigurationError: Error, Equatable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .unknownFlag(let name, let suggestion):
-            let hint = suggestion.map { "; did you mean --\($0)?" } ?? "; see --help for the list"
+            let hint =
+                suggestion.map { "; did you mean --\($0)?" } ?? "; see \"martlet help flags\""
             return "unknown flag --\(name)\(hint)"
         case .strayArgument(let text):
             return

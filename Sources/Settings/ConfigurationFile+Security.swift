@@ -62,7 +62,7 @@ extension ConfigurationFile.Item {
         let distances = ordered.map { flag in
             // Only security keys match without their section; the keys of discovery-config are too generic for that.
             let leaf = flag.group == .security ? flag.key?.splitOnce(at: ".").1 : nil
-            return [flag.name, leaf ?? flag.name].map { FlagTable.editDistance($0, name) }.min()
+            return [flag.name, leaf ?? flag.name].map { Spelling.editDistance($0, name) }.min()
                 ?? .max
         }
         // Short names must match exactly, because they are too similar to unrelated words.

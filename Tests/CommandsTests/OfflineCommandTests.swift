@@ -129,7 +129,9 @@ import Testing
             #expect(
                 command.spec.help.contains("usage: martlet \(command.words.joined(separator: " "))")
             )
-            for flag in command.spec.flags { #expect(command.spec.help.contains("--\(flag.name)")) }
+            for flag in command.spec.flags where !command.spec.hidden.contains(flag.name) {
+                #expect(command.spec.help.contains("--\(flag.name)"))
+            }
             for name in command.spec.shared { #expect(FlagTable.flag(named: name) != nil) }
         }
         #expect(HelpText.full().contains("martlet snapshot status FILE"))

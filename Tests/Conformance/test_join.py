@@ -17,6 +17,7 @@ from launch.processes import Process, wait_until
 from managed_hosts import openssl
 from migration import tool
 from server import binary
+from terminal import Terminal
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
 
@@ -185,3 +186,13 @@ def test_a_connection_without_a_certificate_can_only_present_a_token(managed):
     assert b"malformed" in responses[0]
     assert any(b"too many attempts" in each for each in responses)
     assert "DNS" not in openssl("x509", "-in", member.pki / "admin.pem", "-text")
+
+
+def test_a_terminal_is_shown_the_current_spelling_of_join(managed):
+    [member] = managed.cluster(1)
+    program, *words = member.line("token", "create")
+    with Terminal(*words, program=program) as terminal:
+        terminal.expect("    martlet ")
+        words = terminal.expect("\n").split()
+    assert words[:2] == ["cluster", "join"]
+    managed.host().join(words)

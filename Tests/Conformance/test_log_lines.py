@@ -33,7 +33,7 @@ def test_bootstrap_is_listed_and_found_is_its_alias() -> None:
     assert "martlet bootstrap [--members" in listing
     assert "martlet found" not in listing
     own = output("bootstrap", "--help")
-    assert '"martlet found" is an alias' in own
+    assert own.startswith("usage: martlet bootstrap")
     assert output("found", "--help") == own
 
 

@@ -169,7 +169,7 @@ def test_a_start_in_place_serves_the_keys_once_it_is_told_to(release: str) -> No
 def documented_script() -> str:
     """What FromEtcd.md says to put keys back with, behind the line that writes them."""
     page = (REPOSITORY / "Documentation/migrate/FromEtcd.md").read_text()
-    return page.split("martlet export --v2 /var/lib/martlet --output keys.json\n")[1].split("```")[0]
+    return page.split("martlet export --v2 /var/lib/martlet --out keys.json\n")[1].split("```")[0]
 
 
 def put_back(server: Server, folder: Path) -> None:

@@ -46,7 +46,7 @@ def test_the_manual_and_the_completions_have_every_flag(tmp_path):
     for command in re.findall(r"^  martlet ([a-z]+(?: [a-z][a-z-]+)?)", text, re.M):
         text += martlet(*command.split(), "--help").stdout
     flags = set(re.findall(r"^  (?:-\w, )?--([a-z0-9-]+)", text, re.M))
-    assert {"format", "servers", "write-out", "san"} <= flags
+    assert {"format", "timeout", "out", "san"} <= flags
     for name in "martlet.1", "bash/martlet", "zsh/_martlet", "fish/martlet.fish":
         page = (tmp_path / name).read_text()
         page = re.sub(r"\\f[BIR]|\\", "", page)

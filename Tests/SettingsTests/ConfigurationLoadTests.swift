@@ -94,7 +94,7 @@ import Transport
         #expect(configurationError("--", "--name=x") == .strayArgument(text: "--"))
         #expect(configurationError("--name") == .missingValue(flag: "name"))
         let text = configurationError("--bogus").map { "\($0)" }
-        #expect(text == "unknown flag --bogus; see --help for the list")
+        #expect(text == "unknown flag --bogus; see \"martlet help flags\"")
     }
 
     @Test("flags: help and version win over everything else that is valid")

@@ -42,16 +42,16 @@ final class ClusterClient {
     private var hasConnected = false
 
     /// - Parameters:
-    ///   - timeout: the timeout of each attempt, in milliseconds.
+    ///   - timeout: the timeout of each attempt, in milliseconds; nil for --timeout, or else 10 s.
     ///   - token: the auth token of an earlier login, which avoids logging in again.
     ///   - awaitsRecovery: whether a call is retried through an election; otherwise each member gets it at most once.
     ///   - needsLeader: false for calls that read a member's local state.
     init(
-        _ endpoints: EndpointFlags, timeout: Int = 10_000, token: String? = nil,
+        _ endpoints: EndpointFlags, timeout: Int? = nil, token: String? = nil,
         awaitsRecovery: Bool = true, needsLeader: Bool = true
     ) {
         self.endpoints = endpoints
-        self.timeout = timeout
+        self.timeout = timeout ?? endpoints.timeout ?? 10_000
         self.token = token
         self.awaitsRecovery = awaitsRecovery
         self.needsLeader = needsLeader
@@ -114,7 +114,9 @@ final class ClusterClient {
     ) throws(ClientError) -> Output {
         CallInterrupt.reset()
         let deadline =
-            MonotonicClock.nanoseconds + (awaitsRecovery ? Self.retryPeriodNanoseconds : 0)
+            awaitsRecovery
+            ? endpoints.deadline(unlessGiven: Self.retryPeriodNanoseconds)
+            : MonotonicClock.nanoseconds
         var failures: [Int: ClientError] = [:]
         var round: UInt64 = 0
         while true {

@@ -41,8 +41,11 @@ enum MemberSearch {
         while true {
             if startedCount < count {
                 let index = (first + startedCount) % count
-                let target = endpoints.target(endpoints.urls[index])
-                parallel.start { Result { () throws(ClientError) in try check(target, index) } }
+                var target = endpoints.target(endpoints.urls[index])
+                target.timeoutMilliseconds = endpoints.timeout
+                parallel.start { [target] in
+                    Result { () throws(ClientError) in try check(target, index) }
+                }
                 startedCount = startedCount + 1
                 lastStart = MonotonicClock.nanoseconds
             }

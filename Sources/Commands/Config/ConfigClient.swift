@@ -11,7 +11,6 @@ internal import Offline
 internal import Transport
 
 struct ConfigClient {
-    static let yesFlag = CommandFlag("yes", default: "false", help: "Do not ask for confirmation.")
 
     static let credentialsFlag = CommandFlag(
         "send-credentials", default: "false",

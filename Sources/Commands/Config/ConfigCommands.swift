@@ -20,15 +20,18 @@ enum ConfigCommands {
         Command(
             words: ["config", "set"],
             spec: CommandSpec(
-                usage: "config set NAME=VALUE...", purpose: "change a setting on all members",
+                usage: "config set NAME=VALUE...",
+                purpose: "change a setting on all members, such as the bucket for backups",
                 summary: """
                     Changes cluster settings without a restart. They override the members' flags of the same name.
                     A bucket is set only if every member can write to it. A change that discards history or backups,
-                    or stops writes, asks first. "martlet config list" shows the names.
+                    or stops writes, asks first. "martlet config list" shows the names. For example:
+                      martlet config set auto-compaction-retention=6h
+                      martlet config set backup-s3=s3://BUCKET/PREFIX backup-continuous=true --send-credentials
                     \(connecting)
                     """,
                 fileCount: 1, takesMoreFiles: true,
-                flags: [ConfigClient.credentialsFlag, ConfigClient.yesFlag] + EndpointFlags.all),
+                flags: [ConfigClient.credentialsFlag, CommandFlag.yes] + EndpointFlags.all),
             run: set),
         Command(
             words: ["config", "unset"],
@@ -37,7 +40,7 @@ enum ConfigCommands {
                 summary:
                     "Removes cluster settings, so that each member follows its flags again.\n\(connecting)",
                 fileCount: 1, takesMoreFiles: true,
-                flags: [ConfigClient.yesFlag] + EndpointFlags.all),
+                flags: [CommandFlag.yes] + EndpointFlags.all),
             run: unset),
         Command(
             words: ["config", "list"],

@@ -26,7 +26,7 @@ enum EncryptionCommands {
                         help: "Replace the recovery key. The new one also opens older backups."),
                     CommandFlag(
                         "off", default: "false", help: "Write plain backups again, in any cluster."),
-                    ConfigClient.yesFlag,
+                    CommandFlag.yes,
                 ] + EndpointFlags.all),
             run: encrypt),
         Command(
@@ -48,7 +48,7 @@ enum EncryptionCommands {
                     restore.
                     """,
                 fileCount: 0,
-                flags: [ConfigClient.credentialsFlag, ConfigClient.yesFlag] + EndpointFlags.all),
+                flags: [ConfigClient.credentialsFlag, CommandFlag.yes] + EndpointFlags.all),
             run: resume),
     ]
 

@@ -4,14 +4,15 @@
 internal import Backup
 internal import Etcd
 internal import Formatting
+internal import Glibc
 internal import Offline
 
-/// `martlet diff PREFIX --from T [--to T]`.
+/// `martlet diff PREFIX --since T [--to T]`.
 enum DiffCommand {
     static let command = Command(
         words: ["diff"],
         spec: CommandSpec(
-            usage: "diff PREFIX --from T",
+            usage: "diff PREFIX --since T",
             purpose: "list the keys that were created, changed or deleted",
             summary: """
                 Compares the keys under PREFIX at two points, and names Kubernetes objects by kind, namespace and
@@ -20,23 +21,37 @@ enum DiffCommand {
             fileCount: 1, takesMoreFiles: true,
             flags: [
                 CommandFlag(
-                    "from", default: "", help: "The earlier point: \(HistoryPoint.acceptedFormats)."
+                    "since", default: "",
+                    help: "The earlier point: \(HistoryPoint.acceptedFormats)."
                 ),
                 CommandFlag(
                     "to", default: "",
                     help: "The later point. Defaults to the cluster's present state."),
-                CommandFlag("source", default: "", help: HistorySession.sourceHelp),
+                CommandFlag("source", default: "", help: ""), HistorySession.sourceFlag,
                 HistorySession.namespaceFlag, ArchiveCatalog.timelineFlag, OutputFormat.flag,
-            ] + BackupSource.flags + EndpointFlags.all),
+            ] + BackupSource.flags + EndpointFlags.all, hidden: ["source"]),
         run: run)
 
-    private static func run(_ flags: CommandFlags) throws(CommandError) {
-        let from = try HistoryPoint("from", of: flags)
+    /// Translates the released spelling, in which --from was the earlier point and --source the backup.
+    private static func currentSpelling(of flags: CommandFlags) -> CommandFlags {
+        let text = flags.text("from")
+        var isPlace = text.contains("://") || access(text, F_OK) == 0
+        if case .success = Result(catching: { try HistoryPoint("from", of: flags) }) {
+            isPlace = false
+        }
+        let isReleased = !flags.isGiven("since") && (flags.isGiven("source") || !isPlace)
+        return flags.renaming(
+            isReleased ? ["from": "since", "source": "from"] : ["source": "from"])
+    }
+
+    private static func run(_ given: CommandFlags) throws(CommandError) {
+        let flags = currentSpelling(of: given)
+        let from = try HistoryPoint("since", of: flags)
         let to = try HistoryPoint("to", of: flags)
         let output = try OutputFormat(flags)
-        let session = try HistorySession(flags, sourceFlag: "source")
+        let session = try HistorySession(flags)
         guard from != nil || session.hasSource else {
-            throw .usage("--from is missing: expected \(HistoryPoint.acceptedFormats)")
+            throw .usage("--since is missing: expected \(HistoryPoint.acceptedFormats)")
         }
         let isOffline = session.hasSource && to != nil
         let earlier = try session.state(at: from, isOffline: isOffline)

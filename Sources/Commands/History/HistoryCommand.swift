@@ -23,16 +23,16 @@ struct HistoryCommand {
                 CommandFlag(
                     "since", default: "1h",
                     help: "Where the list starts: \(HistoryPoint.acceptedFormats)."),
-                CommandFlag("source", default: "", help: HistorySession.sourceHelp),
+                HistorySession.sourceFlag,
                 ArchiveCatalog.timelineFlag, OutputFormat.flag,
             ] + BackupSource.flags + EndpointFlags.all)
     ) { (flags) throws(CommandError) in
         guard let since = try HistoryPoint("since", of: flags) else { return }
         var command = HistoryCommand(
-            session: try HistorySession(flags, sourceFlag: "source", connectsToSource: true),
+            session: try HistorySession(flags, connectsToSource: true),
             since: since,
             output: try OutputFormat(flags))
-        try command.run(source: flags.text("source"), flags: flags)
+        try command.run(source: flags.text("from"), flags: flags)
     }
 
     private let session: HistorySession
@@ -100,12 +100,12 @@ struct HistoryCommand {
         }
         guard let live = try session.changes({ $0.second = second }) else {
             throw .refused(
-                "this server is etcd, or Martlet 0.5.0 or earlier: name a backup or a standby with --source"
+                "this server is etcd, or Martlet 0.5.0 or earlier: name a backup or a standby with --from"
             )
         }
         announceStart(live.earliest)
         if second > 0, !session.namesTimeline, let reason = live.discardedPeriod(at: second) {
-            Console.warn("martlet: \(reason). To list those, name the archive with --source")
+            Console.warn("martlet: \(reason). To list those, name the archive with --from")
         }
         if listedRevision < live.compacted, !live.archive.isEmpty {
             do throws(CommandError) {

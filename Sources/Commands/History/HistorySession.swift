@@ -23,10 +23,12 @@ struct KeyState {
 
 /// One command's view of a prefix; confined to its thread.
 final class HistorySession {
-    static let sourceHelp =
-        "Backup directory or s3://BUCKET/PREFIX, a backup file, an etcd snapshot, "
-        + "or the client URLs of a standby. "
-        + "By default, the cluster's history is used where it reaches, and otherwise its archive."
+    static let sourceFlag = CommandFlag(
+        "from", formerly: ["source"], default: "",
+        help: "Backup directory or s3://BUCKET/PREFIX, a backup file, an etcd snapshot, "
+            + "or the client URLs of a standby. "
+            + "By default, the cluster's history is used where it reaches, and otherwise its archive."
+    )
     static let namespaceFlag = CommandFlag(
         "namespace", short: "n", default: "",
         help: "Only this Kubernetes namespace, and the objects in it.")
@@ -38,9 +40,8 @@ final class HistorySession {
     let prefix: String
     let client: ClusterClient
     private let flags: CommandFlags
-    /// The value of `--source` or `--from`; empty if the flag is absent.
+    /// The value of `--from`; empty if the flag is absent.
     private let source: String
-    private let sourceFlag: String
     let range: (key: Bytes, end: Bytes)
     /// The cluster of which this one is a standby, once `changes` has told; 0 for none.
     private var sourceClusterID: UInt64 = 0
@@ -51,9 +52,7 @@ final class HistorySession {
     }
 
     /// - Parameter connectsToSource: whether a standby that the flag names takes the place of `--endpoints`.
-    init(_ flags: CommandFlags, sourceFlag: String, connectsToSource: Bool = false)
-        throws(CommandError)
-    {
+    init(_ flags: CommandFlags, connectsToSource: Bool = false) throws(CommandError) {
         guard flags.operands.count == 1, let prefix = flags.operands.first else {
             throw .usage(
                 "expected one PREFIX, or \"\" for all keys; a time with spaces needs quotes. See --help"
@@ -64,12 +63,11 @@ final class HistorySession {
         }
         self.flags = flags
         self.prefix = prefix
-        let named = flags.text(sourceFlag)
+        let named = flags.text("from")
         let isRedirected = connectsToSource && Self.isCluster(named)
         source = isRedirected ? "" : named
-        self.sourceFlag = sourceFlag
-        guard !named.isEmpty || !flags.isGiven(sourceFlag) else {
-            throw .usage("--\(sourceFlag) is empty")
+        guard !named.isEmpty || !flags.isGiven("from") else {
+            throw .usage("--from is empty")
         }
         guard source.isEmpty || ArchiveCatalog.isArchive(source) || flags.text("timeline").isEmpty
         else {
@@ -249,7 +247,7 @@ final class HistorySession {
     private func standbyState(at point: HistoryPoint?, isOffline: Bool) throws(CommandError)
         -> KeyState
     {
-        let standby = try HistorySession(flags, sourceFlag: sourceFlag, connectsToSource: true)
+        let standby = try HistorySession(flags, connectsToSource: true)
         guard let live = try standby.changes() else {
             throw .refused("\(source) is not a Martlet cluster")
         }
@@ -287,7 +285,7 @@ final class HistorySession {
             ? "revision \(live.latest)" : "a revision"
         throw .refused(
             "\(reason). To get the state that it had then, "
-                + "name an archive or an older backup with --\(sourceFlag). To use "
+                + "name an archive or an older backup with --from. To use "
                 + "its present history, name \(revision)")
     }
 
@@ -333,7 +331,7 @@ final class HistorySession {
         guard case .revision(let revision) = exact?.kind else {
             guard let live else {
                 throw .refused(
-                    "this server records no times: name a revision, or a backup with --\(sourceFlag)"
+                    "this server records no times: name a revision, or a backup with --from"
                 )
             }
             // The archive helps only if the time may fall among compacted revisions; otherwise throw the lookup error.
@@ -351,7 +349,7 @@ final class HistorySession {
         guard live.archive.isEmpty else { return nil }
         throw .refused(
             "the history is compacted up to revision \(live.compacted), so it does not have \(name). Name a backup or "
-                + "an archive with --\(sourceFlag): the cluster has no archive, or tells only the role root of it"
+                + "an archive with --from: the cluster has no archive, or tells only the role root of it"
         )
     }
 
@@ -363,7 +361,7 @@ final class HistorySession {
         of live: ChangesResponse?, reaching point: HistoryPoint? = nil
     ) throws(CommandError) -> (ArchiveCatalog, timeline: UInt64?) {
         guard hasSource || live?.archive.isEmpty == false else {
-            throw .refused("the cluster names no archive: name one with --\(sourceFlag)")
+            throw .refused("the cluster names no archive: name one with --from")
         }
         var catalog = try backupSource().catalog(hasSource ? source : live?.archive ?? "")
         if let named = try catalog.timeline(named: flags.text("timeline")) {
@@ -399,7 +397,7 @@ final class HistorySession {
                     "was made at another time than in the cluster, whose data was once put back from a copy"
                 guard hasSource || namesTimeline else {
                     throw .refused(
-                        "\(description) \(reason). To use it all the same, name it with --\(sourceFlag)"
+                        "\(description) \(reason). To use it all the same, name it with --from"
                     )
                 }
                 description += ", which \(reason)"

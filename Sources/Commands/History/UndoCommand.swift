@@ -29,7 +29,7 @@ struct UndoCommand {
                     help:
                         "The point to return to: \(HistoryPoint.acceptedFormats). Optional for a file."
                 ),
-                CommandFlag("from", default: "", help: HistorySession.sourceHelp),
+                HistorySession.sourceFlag,
                 CommandFlag(
                     "deleted-only", default: "false",
                     help: "Only recreate keys that do not exist now."),
@@ -46,7 +46,7 @@ struct UndoCommand {
                 ),
                 CommandFlag(
                     "dry-run", default: "false", help: "Print the whole plan, and change nothing."),
-                CommandFlag("yes", short: "y", default: "false", help: "Do not ask."),
+                CommandFlag.yes,
                 CommandFlag(
                     "resume", default: "", help: "Continue an interrupted undo from its plan file."),
                 CommandFlag(
@@ -75,7 +75,7 @@ struct UndoCommand {
 
     private func undo() throws(CommandError) {
         let point = try HistoryPoint("to", of: flags)
-        let session = try HistorySession(flags, sourceFlag: "from")
+        let session = try HistorySession(flags)
         guard point != nil || session.hasSource && !ArchiveCatalog.isArchive(flags.text("from"))
         else {
             throw .usage("--to is missing: expected \(HistoryPoint.acceptedFormats)")

@@ -107,7 +107,7 @@ enum CertCommand {
                 certificates are renewed together with it.
                 """,
             fileCount: 0, takesMoreFiles: true,
-            flags: [folderFlag, InitCommand.hostsFlag, InitCommand.daysFlag]),
+            flags: [folderFlag, InitCommand.hostsFlag, InitCommand.ttlFlag]),
         run: renewSome)
 
     private static func renewSome(_ flags: CommandFlags) throws(CommandError) {
@@ -158,7 +158,7 @@ enum CertCommand {
                 Writes the folder of another member, and adds its address to the settings in all other folders. The
                 member joins the cluster when it is started. Ports are given as for "martlet init".
                 """,
-            fileCount: 1, flags: [folderFlag, InitCommand.hostsFlag, InitCommand.daysFlag]),
+            fileCount: 1, flags: [folderFlag, InitCommand.hostsFlag, InitCommand.ttlFlag]),
         run: addOneMember)
 
     private static func addOneMember(_ flags: CommandFlags) throws(CommandError) {
@@ -198,7 +198,7 @@ enum CertCommand {
                 Writes a folder with a client certificate and the variables for etcdctl. If authentication is enabled,
                 the client is the user NAME. Otherwise every client has full access.
                 """,
-            fileCount: 1, flags: [folderFlag, InitCommand.daysFlag]),
+            fileCount: 1, flags: [folderFlag, InitCommand.ttlFlag]),
         run: addOneClient)
 
     private static func addOneClient(_ flags: CommandFlags) throws(CommandError) {

@@ -27,15 +27,16 @@ enum InitCommand {
                         "NAME=HOST of each member. HOST:PORT uses PORT for clients and the next two for peers and "
                         + "metrics, and HOST:PORT:PORT:PORT sets all three. The defaults are 2379, 2380 and 2381."
                 ),
-                CommandFlag("out", default: "", help: "Directory to create."), hostsFlag, daysFlag,
+                CommandFlag("out", default: "", help: "Directory to create."), hostsFlag, ttlFlag,
             ]),
         run: run)
 
     static let hostsFlag = CommandFlag(
         "san", default: "", isList: true,
         help: "More host names or addresses for members' certificates, such as a load balancer's.")
-    static let daysFlag = CommandFlag(
-        "days", default: "730", help: "Validity of the certificates in days.")
+    static let ttlFlag = CommandFlag(
+        "ttl", formerly: ["days"], default: "730d",
+        help: "How long the certificates last, in whole days.")
 
     static func hosts(_ flags: CommandFlags) throws(CommandError) -> [String] {
         try MemberSeeds.words(of: flags.text("san")).map { (word) throws(CommandError) in
@@ -44,7 +45,7 @@ enum InitCommand {
     }
 
     static func days(_ flags: CommandFlags) throws(CommandError) -> Int {
-        Int(try flags.integer("days", in: 1...36_500))
+        Int(try flags.integer("ttl", in: 1...36_500, of: .seconds(86_400)))
     }
 
     /// Refuses a member list that is too long, has reserved or duplicate names, or has conflicting addresses.

@@ -21,7 +21,7 @@ enum RotateCACommand {
                 """,
             fileCount: 0, takesMoreFiles: true,
             flags: [
-                CertCommand.folderFlag, InitCommand.daysFlag,
+                CertCommand.folderFlag, InitCommand.ttlFlag,
                 CommandFlag(
                     "clients-updated", default: "false",
                     help: "Confirms that all clients use the previous step's files."),
@@ -31,6 +31,7 @@ enum RotateCACommand {
                 CommandFlag(
                     "endpoints", default: "",
                     help: "Client URLs of members. Defaults to those in their folders."),
+                EndpointFlags.timeoutFlag,
             ]),
         run: run)
 
@@ -71,7 +72,7 @@ enum RotateCACommand {
                     Connections with old certificates stay open. After a leak, end them with a rolling restart.
                     """)
                 let endpoints = try EndpointFlags(
-                    administratorOf: folder, endpoints: flags.text("endpoints"))
+                    administratorOf: folder, flags: flags)
                 return RotateCommand.nameOrphans(in: CAClient(endpoints).survey())
             }
             try rotation?.advance(replacingClientKeys: replacesKeys)
@@ -89,7 +90,7 @@ enum RotateCACommand {
         throws(CommandError)
     {
         var obstacles = try gate.obstacles(
-            EndpointFlags(administratorOf: gate.folder, endpoints: flags.text("endpoints")))
+            EndpointFlags(administratorOf: gate.folder, flags: flags))
         if [.issue, .retire].contains(step), try !flags.boolean("clients-updated") {
             obstacles.append(
                 "clients cannot be checked: once all have loaded their new files, add --clients-updated"

@@ -29,6 +29,7 @@ enum AdoptCommand {
                 CommandFlag(
                     "endpoints", default: "",
                     help: "With DIR, client URLs of members. Defaults to those in its folders."),
+                EndpointFlags.timeoutFlag,
                 CommandFlag("wait", default: "5m", help: "How long to wait for the members."),
             ]),
         run: run)
@@ -129,7 +130,7 @@ enum AdoptCommand {
         let ca = try folder.ca()
         let holders = try folder.holders()
         let endpoints = try EndpointFlags(
-            administratorOf: folder, endpoints: flags.text("endpoints"))
+            administratorOf: folder, flags: flags)
         let survey = poll(endpoints)
         let late = survey.members.filter { $0.report?.ca == nil }.map(\.name)
         guard late.isEmpty, !survey.members.isEmpty else {

@@ -136,7 +136,7 @@ enum ApplicationCommands {
                     "endpoints", default: "",
                     help:
                         "Client URLs of members, after a move. The members then replace those in DIR/env."
-                )
+                ), EndpointFlags.timeoutFlag,
             ]),
         run: renewOne)
 
@@ -182,7 +182,8 @@ enum ApplicationCommands {
         let proof = Bytes(try refusingOnError { try key.signingRequest() })
         let client = CAClient(
             try EndpointFlags(
-                tls, endpoints: flags.isGiven("endpoints") ? flags.text("endpoints") : listed))
+                tls, endpoints: flags.isGiven("endpoints") ? flags.text("endpoints") : listed,
+                timeout: flags.timeout()))
         let issuer = readableCertificates(in: tls.trustedCAFile).first(where: old.isSigned)
         let response = try client.call(.renew) {
             $0.name = old.commonName

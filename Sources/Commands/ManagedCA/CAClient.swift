@@ -44,7 +44,7 @@ struct CAClient {
     func survey() -> Survey {
         Survey(
             attempts: ClusterPoll(client.endpoints).run(
-                until: MonotonicClock.nanoseconds + 5_000_000_000))
+                until: client.endpoints.deadline(unlessGiven: 5_000_000_000)))
     }
 
     /// Waits until every member says that it follows the record of a response.

@@ -9,8 +9,7 @@ internal import Offline
 internal import Settings
 
 enum CACommands {
-    static let all =
-        [status] + ApplicationCommands.all + [RotateCommand.command, AdoptCommand.command]
+    static let all = ApplicationCommands.all + [status, RotateCommand.command]
 
     private static let status = Command(
         words: ["ca", "status"],

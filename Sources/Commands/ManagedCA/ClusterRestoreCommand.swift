@@ -46,7 +46,7 @@ enum ClusterRestoreCommand {
                     help:
                         "The point to restore: \(HistoryPoint.acceptedFormats). Defaults to the newest."
                 ),
-                ArchiveCatalog.timelineFlag, BackupSource.keyFlag, ConfigClient.yesFlag,
+                ArchiveCatalog.timelineFlag, BackupSource.keyFlag, CommandFlag.yes,
             ] + ManagedHost.flags + CommandFlags.bumpFlags(default: RevisionBump.advisedAmount)),
         run: run)
 

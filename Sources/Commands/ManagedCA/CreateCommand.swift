@@ -36,7 +36,7 @@ enum CreateCommand {
                 CommandFlag(
                     "standby-of", default: "",
                     help: "Client URLs of the etcd or Martlet cluster to follow."),
-                ConfigClient.yesFlag,
+                CommandFlag.yes,
             ] + NewSource.flags),
         run: run)
 
@@ -145,9 +145,9 @@ enum CreateCommand {
     static func retentionNotice(_ settings: String, on host: ManagedHost) throws(CommandError)
         -> String
     {
-        let name = "ETCD_AUTO_COMPACTION_RETENTION"
-        return
-            "History is compacted (\(name)=\(try host.member(with: settings).environment[name] ?? ""))."
+        let retention = try host.member(with: settings).environment[
+            "ETCD_AUTO_COMPACTION_RETENTION"]
+        return "History is compacted (auto-compaction-retention=\(retention ?? ""))."
     }
 
     private static func confirm(

@@ -1,4 +1,4 @@
-// JoinCommand.swift: `martlet join`: makes this host a member of a cluster that has a managed CA.
+// JoinCommand.swift: `martlet cluster join`: makes this host a member of a cluster that has a managed CA.
 // Belongs here: its flags, and the order of its steps. Never here: the exchange with a member (TokenPresenter.swift).
 // The host's key is stored before the token is presented, and the settings last. So a repeated command either presents
 // the same key again, which costs no use of the token, or finds itself admitted and only has to wait.
@@ -17,9 +17,9 @@ enum JoinCommand {
     static let defaultPeerPort = 2380
 
     static let command = Command(
-        words: ["join"],
+        words: ["cluster", "join"], aliases: ["join"],
         spec: CommandSpec(
-            usage: "join HOST,...", purpose: "make this host a member of a cluster",
+            usage: "cluster join HOST,...", purpose: "make this host a member of a cluster",
             summary: """
                 Makes this host a member of a cluster from "martlet cluster create". HOST is a member's address, with
                 its peer port unless that is 2380. "martlet token create" prints the whole command. It verifies the
@@ -73,7 +73,7 @@ enum JoinCommand {
             try host.folder.record().authorities.contains(where: { $0.pin == presenter.token.pin })
         else {
             throw .refused(
-                "this host has the settings of a cluster with another CA than the token's. To discard them, stop its "
+                "this host has a cluster's settings, but not the CA of the token. To discard them, stop its "
                     + "member, and move \(host.settingsFile), \(host.folder.path) and its data directory away"
             )
         }

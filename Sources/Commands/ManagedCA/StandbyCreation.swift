@@ -85,7 +85,8 @@ enum StandbyCreation {
                     + "certificates: every one from the CA \(names) is accepted, whatever else etcd checks.",
             retention,
         ]
-        let variables = EndpointFlags.all.map { EndpointFlags.variable(for: $0.name) }.filter {
+        let variables = EndpointFlags.ofEtcdctl.map { EndpointFlags.variable(for: $0.name) }.filter
+        {
             ProcessArguments.environment[$0] != nil
         }
         if !variables.isEmpty {

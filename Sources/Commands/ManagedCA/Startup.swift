@@ -1,6 +1,6 @@
 // Startup.swift: how long a command waits for members that do not listen yet.
 // Belongs here: the pauses, and their message. Never here: connecting.
-// Scripts run `martlet token create` and `martlet join` right after they have started a member.
+// Scripts run `martlet token create` and `martlet cluster join` right after they have started a member.
 
 internal import Offline
 

@@ -18,7 +18,7 @@ enum TokenCommands {
         spec: CommandSpec(
             usage: "token create", purpose: "print the command with which another host joins",
             summary: """
-                Creates a token, and prints the "martlet join" command for other hosts. The token yields the CA's key
+                Creates a token, and prints the command with which other hosts join. The token yields the CA's key
                 and all data, so treat it like the administrator's password. The cluster stores only its digest.
                 """,
             fileCount: 0,
@@ -64,8 +64,10 @@ enum TokenCommands {
         }.sorted().joined(separator: ",")
         // Shells expand brackets, and a member's URL may have other characters too.
         let isPlain = addresses.allSatisfy { $0.isLetter || $0.isNumber || ".,:-_".contains($0) }
+        // Scripts search the output for the older spelling, which every release also accepts.
+        let join = Terminal.width == nil ? "join" : "cluster join"
         let command =
-            "martlet join \(isPlain ? addresses : addresses.shellWord) --token=\(token.text)"
+            "martlet \(join) \(isPlain ? addresses : addresses.shellWord) --token=\(token.text)"
         guard !format.isJSON else {
             return try format.finish(
                 fields(stored) + [

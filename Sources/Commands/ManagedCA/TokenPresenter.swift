@@ -1,4 +1,4 @@
-// TokenPresenter.swift: presents a token to the members that `martlet join` names.
+// TokenPresenter.swift: presents a token to the members that `martlet cluster join` names.
 // Belongs here: reading the token, choosing a member, and retries. Never here: verifying it (JoinConnection.swift).
 // No message quotes the token, or an argument that may be one.
 

@@ -13,7 +13,7 @@ enum ExportCommand {
     static let command = Command(
         words: ["export"],
         spec: CommandSpec(
-            usage: "export SOURCE... --output FILE",
+            usage: "export SOURCE... --out FILE",
             purpose: "write a snapshot for etcd",
             summary: """
                 Writes an etcd snapshot, which "etcdutl snapshot restore FILE" turns into a data directory.
@@ -24,11 +24,13 @@ enum ExportCommand {
                 SOURCE can also be k8s-dqlite or kine data, in any form that "martlet import" reads.
                 etcd's snapshot format cannot hold API v2 keys. --v2 writes them as JSON, in the format of
                 "GET /v2/keys?recursive=true", including hidden keys. With --v2, SOURCE can also be an etcd data
-                directory, and the keys go to standard output unless --output is set.
+                directory, and the keys go to standard output unless --out is set.
                 """,
             fileCount: 1, takesMoreFiles: true,
             flags: [
-                CommandFlag("output", default: "", help: "Output file. It must not exist yet."),
+                CommandFlag(
+                    "out", formerly: ["output"], default: "",
+                    help: "Output file. It must not exist yet."),
                 CommandFlag("v2", default: "false", help: "Export only the API v2 keys, as JSON."),
                 CommandFlag(
                     "to", default: "",
@@ -40,12 +42,12 @@ enum ExportCommand {
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
-        let target = flags.text("output")
+        let target = flags.text("out")
         let source = flags.files[0]
         let options = try KineOptions(flags)
         let isV2 = try flags.boolean("v2")
         guard !target.isEmpty || options.isDryRun || isV2 else {
-            throw .usage("--output is required")
+            throw .usage("--out is required")
         }
         if let point = try HistoryPoint("to", of: flags) {
             try options.rejectIfSet()

@@ -23,8 +23,7 @@ enum RecoverCommand {
                 """,
             fileCount: 0,
             flags: [
-                CommandFlag(
-                    "yes", default: "false", help: "Do not ask for confirmation."),
+                CommandFlag.yes,
                 CommandFlag(
                     "dry-run", default: "false",
                     help: "Only report what the directory holds. Run this on each surviving member."

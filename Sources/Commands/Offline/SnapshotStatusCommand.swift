@@ -18,14 +18,14 @@ enum SnapshotStatusCommand {
             fileCount: 1,
             flags: [
                 CommandFlag(
-                    "write-out", short: "w", default: "simple",
+                    "format", short: "f", formerly: ["write-out", "w"], default: "simple",
                     help: "Output format: simple, table or json."), BackupSource.keyFlag,
             ]),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
-        guard let format = WriteOutFormat(rawValue: flags.text("write-out")) else {
-            throw .usage("--write-out: expected simple, table or json")
+        guard let format = WriteOutFormat(rawValue: flags.text("format").lowercased()) else {
+            throw .usage("--format: expected simple, table or json")
         }
         let snapshot = try BackupSource(flags, allowsPlain: true).snapshot(flags.files[0])
         if snapshot.checksum != nil { try snapshot.checkIntegrity(isQuiet: true) }

@@ -60,7 +60,7 @@ final class AdministratorScaleClient: ScaleClient {
         while true {
             let survey = Survey(
                 attempts: ClusterPoll(client.endpoints).run(
-                    until: MonotonicClock.nanoseconds + Self.pollNanoseconds))
+                    until: client.endpoints.deadline(unlessGiven: Self.pollNanoseconds)))
             guard survey.foreign.isEmpty else {
                 throw .refused("the endpoints belong to different clusters: see \"martlet status\"")
             }

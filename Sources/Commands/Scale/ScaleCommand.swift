@@ -61,7 +61,8 @@ enum ScaleCommand {
         let isMember =
             !flags.sharedArguments.isEmpty
             || isLocalMemberUsable
-        if EndpointFlags.all.contains(where: { flags.isGiven($0.name) }) || hasVariable && !isMember
+        if EndpointFlags.ofEtcdctl.contains(where: { flags.isGiven($0.name) })
+            || hasVariable && !isMember
         {
             return try AdministratorScaleClient(flags)
         }

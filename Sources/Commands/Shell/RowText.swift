@@ -8,7 +8,7 @@ internal import Offline
 internal import Query
 
 enum RowFormat: String {
-    case tabular, json, csv
+    case table, json, csv
 }
 
 /// Formats and buffers rows for standard output.
@@ -47,7 +47,7 @@ struct RowText {
         columns = names
         let values = names.map { QueryValue.text(Bytes($0)) }
         switch format {
-        case .tabular:
+        case .table:
             shown = names.indices.filter { column in
                 !hidesBytes || !names.contains { "\($0)_bytes" == names[column] }
             }
@@ -59,7 +59,7 @@ struct RowText {
 
     private mutating func add(_ values: ArraySlice<QueryValue>) {
         switch format {
-        case .tabular:
+        case .table:
             cells.append(row(values))
             if cells.count > Self.tableRowsMax { addTable() }
         case .csv: addLine(values.map(Self.csv).joined(separator: ","))
@@ -84,7 +84,7 @@ struct RowText {
 
     /// Writes the buffered text; returns false if standard output is closed.
     mutating func flush(isLast: Bool) -> Bool {
-        if isLast, format == .tabular { addTable() }
+        if isLast, format == .table { addTable() }
         if isLast, format == .json { addLine(isFirst ? "]" : "\n]") }
         defer { text.removeAll(keepingCapacity: true) }
         return Console.write(text)

@@ -20,7 +20,7 @@ enum ShellCommand {
                 .help lists the commands and tables. Flags default to etcdctl's environment variables, or to
                 the member on this machine.
                 """,
-            fileCount: 0, takesMoreFiles: true, flags: flags),
+            fileCount: 0, takesMoreFiles: true, flags: flags, hidden: hiddenFlags),
         run: { flags in
             do throws(CommandError) {
                 try ShellCommand.run(flags)
@@ -43,17 +43,19 @@ enum ShellCommand {
                 help:
                     "Comma-separated node addresses, or file://cluster.yaml. Replaces --endpoints."),
             CommandFlag(
-                "format", short: "f", default: "tabular",
-                help: "Output format: tabular, json or csv."),
+                "format", short: "f", default: "table",
+                help: "Output format: table, json or csv."),
             CommandFlag(
-                "timeout", default: "10000",
-                help: "Timeout for each command in milliseconds, at most 60000."),
+                "timeout", default: "10s",
+                help: "How long to wait for the response to each query, at most 1m."),
             CommandFlag(
                 "local", default: "false",
                 help:
                     "Read the member's local, possibly stale data without a leader. By default, reads are linearizable."
             ),
-        ] + EndpointFlags.all
+        ] + EndpointFlags.ofEtcdctl
+
+    static let hiddenFlags = isDqlite ? [] : ["servers"]
 
     /// Whether this program was invoked as `dqlite`, in which case it mimics that shell.
     static let isDqlite = ProcessArguments.program.split(separator: "/").last == "dqlite"

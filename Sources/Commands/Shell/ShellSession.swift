@@ -41,7 +41,7 @@ final class ShellSession {
     }()
 
     /// The width to fit tables to; nil for tab-separated output as in dqlite's shell, which scripts may parse.
-    private var width: Int? { ShellCommand.isDqlite || format != .tabular ? nil : Terminal.width }
+    private var width: Int? { ShellCommand.isDqlite || format != .table ? nil : Terminal.width }
 
     /// The completion candidates for the prompt.
     static let words =
@@ -50,14 +50,20 @@ final class ShellSession {
         + ["SELECT", "FROM", "WHERE", "GROUP BY", "ORDER BY", "LIMIT", "LIKE", "DESC", "count(*)"]
 
     init(_ flags: CommandFlags) throws(CommandError) {
-        guard let format = RowFormat(rawValue: flags.text("format").lowercased()) else {
+        // dqlite's shell calls a table "tabular".
+        let name = flags.text("format").lowercased()
+        guard let format = name == "tabular" ? .table : RowFormat(rawValue: name) else {
             throw .usage("unknown format \(flags.text("format"))")
         }
         self.format = format
         isLocal = try flags.boolean("local")
         timeout = Int(try flags.integer("timeout", in: 1...60_000, of: .milliseconds(1)))
+        // The member gets another second to report that a query has timed out.
+        let endpoints = try EndpointFlags(
+            flags, nodes: Self.nodes(flags),
+            timeout: flags.isGiven("timeout") ? timeout + 1000 : nil)
         connection = ClusterClient(
-            try EndpointFlags(flags, nodes: Self.nodes(flags)), timeout: timeout,
+            endpoints, timeout: timeout,
             awaitsRecovery: false, needsLeader: !isLocal)
     }
 

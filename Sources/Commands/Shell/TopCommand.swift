@@ -19,10 +19,10 @@ enum TopCommand {
                 """,
             fileCount: 0,
             flags: [
-                CommandFlag("interval", default: "5", help: "Refresh interval in seconds."),
+                CommandFlag("interval", default: "5s", help: "Refresh interval, in whole seconds."),
                 CommandFlag(
                     "lines", default: "15", help: "Number of prefixes and clients to show."),
-            ] + ShellCommand.flags),
+            ] + ShellCommand.flags, hidden: ShellCommand.hiddenFlags),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
@@ -31,7 +31,7 @@ enum TopCommand {
         let lines = Int(try flags.integer("lines", in: 1...10_000))
         var usage = ClusterUsage(session)
         try usage.refresh(lines: lines)
-        guard session.format == .tabular else { return write(usage, as: session.format) }
+        guard session.format == .table else { return write(usage, as: session.format) }
         guard isatty(STDOUT_FILENO) == 1 else {
             return Console.printLine(screen(usage).joined(separator: "\n"))
         }
@@ -127,14 +127,5 @@ enum TopCommand {
             tcsetattr(STDIN_FILENO, TCSANOW, &restored)
             _exit(key == interrupt ? 128 + SIGINT : 0)
         }
-    }
-}
-
-enum Terminal {
-    /// The width in columns; nil if standard output is not a terminal.
-    static var width: Int? {
-        var size = winsize()
-        guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 else { return nil }
-        return size.ws_col > 0 ? Int(size.ws_col) : .max
     }
 }

@@ -22,7 +22,7 @@ enum DemoteCommand {
                 CommandFlag(
                     "cancel", default: "false",
                     help: "Accept writes again. Only if no standby was promoted."),
-                StandbyClient.yesFlag,
+                CommandFlag.yes,
             ] + EndpointFlags.all),
         run: run)
 

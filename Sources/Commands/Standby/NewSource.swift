@@ -10,7 +10,7 @@ internal import Transport
 
 struct NewSource {
     /// etcdctl's flags, which describe the source in the commands that take one.
-    static let flags = EndpointFlags.all.filter { $0.name != "endpoints" }
+    static let flags = EndpointFlags.ofEtcdctl.filter { $0.name != "endpoints" }
 
     private(set) var settings: StandbySettings
     /// Nil if the source needs none.

@@ -57,7 +57,7 @@ enum PromoteCommand {
                     help:
                         "With --force, how far to raise the revision past the source's last known one."
                 ),
-                StandbyClient.yesFlag,
+                CommandFlag.yes,
             ] + EndpointFlags.all),
         run: run)
 

@@ -24,7 +24,7 @@ enum RelayCommands {
                     store. The standby checks their permissions, and writes with its own account. All of its members
                     must be up.
                     """,
-                fileCount: 0, flags: [StandbyClient.yesFlag] + EndpointFlags.all),
+                fileCount: 0, flags: [CommandFlag.yes] + EndpointFlags.all),
             run: turnOn),
         Command(
             words: ["forward", "off"],
@@ -34,7 +34,7 @@ enum RelayCommands {
                     Makes the standby at --endpoints read-only again. Point its clients at the source first, because
                     their writes and lease renewals will fail.
                     """,
-                fileCount: 0, flags: [StandbyClient.yesFlag] + EndpointFlags.all),
+                fileCount: 0, flags: [CommandFlag.yes] + EndpointFlags.all),
             run: turnOff),
     ]
 

@@ -22,7 +22,7 @@ enum ResyncCommand {
                 CommandFlag(
                     "replace", default: "false",
                     help: "Discard the standby's data if the source does not continue it."),
-                StandbyClient.yesFlag,
+                CommandFlag.yes,
             ] + EndpointFlags.all),
         run: run)
 

@@ -34,7 +34,8 @@ enum RollbackCommand {
                         "Client URLs of the new etcd. Without it, the members' source is used, and you save the "
                         + "snapshot once the command waits for etcd."),
                 CommandFlag(
-                    "output", default: "back.db", help: "With --etcd, the file for the snapshot."),
+                    "out", formerly: ["output"], default: "back.db",
+                    help: "With --etcd, the file for the snapshot."),
                 CommandFlag(
                     "dry-run", default: "false",
                     help: "Only check the members, and print how to restore etcd."),
@@ -52,7 +53,7 @@ enum RollbackCommand {
                     help: "The maximum time to slow writers so that etcd catches up."),
                 CommandFlag(
                     "cancel", default: "false", help: "End a rollback that has not switched yet."),
-                StandbyClient.yesFlag,
+                CommandFlag.yes,
             ] + EndpointFlags.all),
         run: run)
 
@@ -65,7 +66,7 @@ enum RollbackCommand {
         }
         let etcd = try etcdURLs(flags)
         if etcd == nil {
-            try flags.refuse(["output"], "requires --etcd")
+            try flags.refuse(["out"], "requires --etcd")
             if !isDryRun { try flags.refuse(["initial-cluster"], "requires --dry-run or --etcd") }
         }
         let wait = try flags.duration("wait").milliseconds
@@ -80,7 +81,7 @@ enum RollbackCommand {
         }
         guard !record.phase.isReadOnly else { throw record.wrongPhase }
         let plan = try RestorePlan(by: client, epoch: record.epoch, etcd: etcd)
-        let path = flags.text("output")
+        let path = flags.text("out")
         let name = String(path.split(separator: "/").last ?? "").shellWord
         let steps =
             try etcd != nil || isDryRun

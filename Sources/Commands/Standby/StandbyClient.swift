@@ -10,7 +10,6 @@ internal import Transport
 
 /// Confined to one thread.
 struct StandbyClient {
-    static let yesFlag = CommandFlag("yes", short: "y", default: "false", help: "Do not ask.")
 
     private static let pollMicroseconds: UInt32 = 25_000
     /// Longer than a member waits before it asks for missing credentials again.

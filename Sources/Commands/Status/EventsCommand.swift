@@ -25,7 +25,7 @@ enum EventsCommand {
                     help: "Where the list starts: an age such as 12h or 7d, or a time."),
                 OutputFormat.flag,
                 CommandFlag("timeout", default: "3s", help: "How long to wait for the members."),
-            ] + EndpointFlags.all),
+            ] + EndpointFlags.ofEtcdctl),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {

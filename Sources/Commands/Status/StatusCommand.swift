@@ -48,7 +48,7 @@ enum StatusCommand {
                         "Write a file for a bug report, without keys, values or secrets. Exits with 1 "
                         + "if it is incomplete."
                 ),
-            ] + EndpointFlags.all),
+            ] + EndpointFlags.ofEtcdctl),
         failureStatus: 3, run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {

@@ -39,7 +39,7 @@ extension DataDirectory {
         """
         this member and its peers have committed different writes, probably because a majority was started on older \
         disks or VM snapshots. This member keeps its data, which may be the only copy of those writes, and serves no \
-        requests. "martlet export \(root.shellWord) --output FILE" saves its keys. Then choose whose data to keep. If \
+        requests. "martlet export \(root.shellWord) --out FILE" saves its keys. Then choose whose data to keep. If \
         that is the peers' and they have a leader, move \(root) away and start with --initial-cluster-state=existing. \
         Otherwise stop all members, and run "martlet recover" on the one whose data you keep, here with \
         --data-dir=\(root.shellWord). See "Disk images" in Troubleshooting.md

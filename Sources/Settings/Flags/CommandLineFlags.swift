@@ -44,7 +44,8 @@ struct CommandLineFlags: Equatable {
                 continue
             }
             guard let flag = find(name) else {
-                throw .unknownFlag(name: name, suggestion: FlagTable.suggestion(for: name))
+                let nearest = Spelling.nearest(to: name, among: FlagTable.all.map(\.name))
+                throw .unknownFlag(name: name, suggestion: nearest)
             }
             if let given {
                 items.append(Item(name: name, text: given))

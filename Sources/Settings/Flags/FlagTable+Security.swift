@@ -134,7 +134,7 @@ extension FlagTable {
             "martlet-ca-dir", default: "", group: .security, value: .text(\.caDirectory),
             help: """
                 Folder with the key of a managed CA, with which the member renews its certificates and admits hosts \
-                that have a token. "martlet cluster create", "martlet join" and "martlet ca adopt" set it.
+                that have a token. "martlet cluster create" and "martlet cluster join" set it.
                 """),
     ]
 

@@ -41,29 +41,4 @@ package enum FlagTable {
 
     /// The flag name for a configuration file key, ignoring case.
     static func name(forKey key: String) -> String? { namesByKey[key.lowercased()] }
-
-    /// The closest known name to a misspelled one; nil if none is close.
-    static func suggestion(for name: String) -> String? {
-        let candidates = all.map { (name: $0.name, distance: editDistance($0.name, name)) }
-        guard let nearest = candidates.min(by: { $0.distance < $1.distance }),
-            nearest.distance <= max(2, name.utf8.count / 5)
-        else { return nil }
-        return nearest.name
-    }
-
-    /// The Levenshtein distance over the first 64 bytes; names are short, so quadratic time is fine.
-    static func editDistance(_ left: String, _ right: String) -> Int {
-        let target = Array(right.utf8.prefix(64))
-        var row = Array(0...target.count)
-        for (i, byte) in left.utf8.prefix(64).enumerated() {
-            var diagonal = row[0]
-            row[0] = i + 1
-            for j in target.indices {
-                let substituted = diagonal + (byte == target[j] ? 0 : 1)
-                diagonal = row[j + 1]
-                row[j + 1] = min(substituted, row[j] + 1, row[j + 1] + 1)
-            }
-        }
-        return row[target.count]
-    }
 }

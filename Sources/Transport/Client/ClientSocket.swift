@@ -16,6 +16,8 @@ public struct ClientTarget: Sendable {
     public var tls: ClientTLS?
     /// The value of the Proxy-Authorization header, if this target is a proxy.
     package var proxyAuthorization: String?
+    /// How long the server may be unresponsive; nil for the defaults.
+    package var timeoutMilliseconds: Int?
 
     /// Creates a target.
     public init(host: String, port: Int?, tls: ClientTLS? = nil) {
@@ -114,10 +116,9 @@ public enum ClientError: Error, Equatable, Sendable, CustomStringConvertible {
 
 /// An open connection; confined to one thread.
 final class ClientSocket {
-    /// The timeout for connecting and for each send or receive.
-    private static let timeoutSeconds = 5
-
     let descriptor: Int32
+    /// The timeout for connecting and for each send or receive, in milliseconds.
+    private let timeout: Int
     private var context: TLSContext?
     private var ssl: OpaquePointer?
 
@@ -130,7 +131,8 @@ final class ClientSocket {
         context: TLSContext? = nil
     ) throws(ClientError) {
         self.context = context
-        descriptor = try Self.dial(proxy ?? target)
+        timeout = target.timeoutMilliseconds ?? 5000
+        descriptor = try Self.dial(proxy ?? target, timeout: timeout)
         guard let settings = target.tls else { return }
         if let proxy { try openTunnel(to: target, authorization: proxy.proxyAuthorization) }
         try handshake(settings, host: target.host, speaking: name)
@@ -156,8 +158,8 @@ final class ClientSocket {
 
     // MARK: connecting
 
-    private static func dial(_ target: ClientTarget) throws(ClientError) -> Int32 {
-        guard let port = target.port else { return try dial(file: target.host) }
+    private static func dial(_ target: ClientTarget, timeout: Int) throws(ClientError) -> Int32 {
+        guard let port = target.port else { return try dial(file: target.host, timeout: timeout) }
         var hints = addrinfo()
         hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
         var list: UnsafeMutablePointer<addrinfo>?
@@ -173,7 +175,7 @@ final class ClientSocket {
         var next = list
         while let entry = next?.pointee {
             next = entry.ai_next
-            let descriptor = open(entry.ai_family)
+            let descriptor = open(entry.ai_family, timeout: timeout)
             if connect(descriptor, entry.ai_addr, entry.ai_addrlen) == 0 { return descriptor }
             let failure = errno
             fault = ConnectionFault(errno: failure)
@@ -184,7 +186,7 @@ final class ClientSocket {
             reason: "cannot connect to \(target.host):\(port): \(reason)", fault: fault)
     }
 
-    private static func dial(file path: String) throws(ClientError) -> Int32 {
+    private static func dial(file path: String, timeout: Int) throws(ClientError) -> Int32 {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         let capacity = MemoryLayout.size(ofValue: address.sun_path)
@@ -193,7 +195,7 @@ final class ClientSocket {
             throw .connection(reason: "the path \(path) is too long for a Unix socket")
         }
         withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: name) }
-        let descriptor = open(AF_UNIX)
+        let descriptor = open(AF_UNIX, timeout: timeout)
         let code = withUnsafePointer(to: &address) {
             $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_un>.size))
@@ -209,9 +211,9 @@ final class ClientSocket {
         return descriptor
     }
 
-    private static func open(_ family: Int32) -> Int32 {
+    private static func open(_ family: Int32, timeout milliseconds: Int) -> Int32 {
         let descriptor = socket(family, Int32(SOCK_STREAM.rawValue) | O_CLOEXEC, 0)
-        var timeout = timeval(tv_sec: timeoutSeconds, tv_usec: 0)
+        var timeout = timeval(tv_sec: milliseconds / 1000, tv_usec: milliseconds % 1000 * 1000)
         for name in [SO_SNDTIMEO, SO_RCVTIMEO] {
             setsockopt(
                 descriptor, SOL_SOCKET, name, &timeout, socklen_t(MemoryLayout<timeval>.size))
@@ -308,10 +310,10 @@ final class ClientSocket {
     func waitForInput(milliseconds: Int64) -> Bool {
         if let ssl, SSL_pending(ssl) > 0 { return true }
         var request = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        return poll(&request, 1, Int32(min(milliseconds, Int64(Self.timeoutSeconds) * 1000))) != 0
+        return poll(&request, 1, Int32(min(milliseconds, Int64(timeout)))) != 0
     }
 
-    /// Blocks for data; returns the byte count, 0 if the server closed the connection, or nil after `timeoutSeconds`.
+    /// Blocks for data; returns the byte count, 0 if the server closed the connection, or nil after `timeout`.
     func read(into buffer: UnsafeMutableRawBufferPointer) throws(ClientError) -> Int? {
         while true {
             if let ssl {

@@ -8,10 +8,10 @@ public final class GRPCClient {
     /// The flow-control window, large enough for full throughput on a high-latency link.
     private static let windowBytes: Int32 = 8 << 20
     private static let readBytes = 256 << 10
-    /// The server is considered dead after this many consecutive read timeouts; it is pinged between them.
-    private static let readTimeoutsMax = 3
     private static let messageBytesMax = 64 << 20
 
+    /// The server is considered dead after this many consecutive read timeouts; it is pinged between them.
+    private let readTimeoutsMax: Int
     private let socket: ClientSocket
     private let session: GRPCClientSession
     private let buffer: UnsafeMutableRawBufferPointer
@@ -20,6 +20,7 @@ public final class GRPCClient {
 
     /// Connects to `target`.
     public init(to target: ClientTarget) throws(ClientError) {
+        readTimeoutsMax = target.timeoutMilliseconds == nil ? 3 : 1
         socket = try ClientSocket(to: target)
         session = try GRPCClientSession(
             to: target, windowBytes: Self.windowBytes, messageBytesMax: Self.messageBytesMax)
@@ -106,7 +107,7 @@ public final class GRPCClient {
 
     /// Reads at least one byte, pinging the server after each timeout.
     private func read() throws(ClientError) -> Int {
-        for _ in 0..<Self.readTimeoutsMax {
+        for _ in 0..<readTimeoutsMax {
             if let count = try socket.read(into: buffer) {
                 guard count > 0 else {
                     throw .connection(
