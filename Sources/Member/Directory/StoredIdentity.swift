@@ -21,8 +21,9 @@ package struct StoredIdentity: Equatable, Sendable {
     /// Whether the file has `encryptionLine`, which makes releases that would write plain backups refuse to start.
     package var encryptsBackups = false
 
+    /// Part of the file format: every release compares the whole text.
     private static let encryptionLine =
-        "backups are encrypted, so releases before 0.11.0 must not run this member: see OlderReleases.md"
+        "backups are encrypted, so releases before 0.11.0 must not run this member: see Upgrade.md"
 
     /// The file size limit; the largest member list that `ClusterLimits` allows takes 265 KiB.
     static let bytesMax: UInt64 = 1 << 20

@@ -174,4 +174,17 @@ import Testing
         #expect(throws: StorageError.self) { try directory.setIdentity(Self.identity) }
         #expect(try directory.identity() == nil)
     }
+
+    @Test("the identity file of a member that encrypts its backups has the text of release 0.11.0")
+    func encryptedIdentity() throws {
+        let released = """
+            martlet 1
+            member 8
+            cluster 63
+            backups are encrypted, so releases before 0.11.0 must not run this member: see Upgrade.md
+
+            """
+        let stored = try #require(StoredIdentity(text: released))
+        #expect(stored.encryptsBackups && stored.text == released)
+    }
 }
