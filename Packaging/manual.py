@@ -58,8 +58,8 @@ class Flag:
             return "nothing"
         if self.name.endswith("dir"):
             return "folder"
-        files = ("-file", "-audit-log", "cacert", "cert", "key", "out")
-        return "file" if self.name.endswith(files) else "text"
+        files = ("-file", "-audit-log", "cacert", "cert", "key")
+        return "file" if self.name.endswith(files) or self.name == "out" else "text"
 
 
 @dataclass

@@ -182,10 +182,18 @@ struct CommandFlags {
         return renamed
     }
 
-    /// The value of --timeout in milliseconds; nil if it is not given.
+    /// The value of --timeout in milliseconds; nil if it is not given, or if the command has its own, with a default.
     func timeout() throws(CommandError) -> Int? {
-        guard isGiven("timeout") else { return nil }
-        return Int(min(max(1, try duration("timeout").milliseconds), Int64(Int32.max)))
+        let flag = spec.flags.first { $0.name == "timeout" }
+        return flag?.defaultText == "" && isGiven("timeout") ? try timeoutMilliseconds() : nil
+    }
+
+    func timeoutMilliseconds() throws(CommandError) -> Int {
+        let milliseconds = try duration("timeout").milliseconds
+        guard (100...600_000).contains(milliseconds) else {
+            throw .usage("--timeout must be between 100ms and 10m")
+        }
+        return Int(milliseconds)
     }
 
     /// Throws a usage error with `reason` if any of these flags has a non-default value.
@@ -230,15 +238,19 @@ struct CommandFlags {
     }
 
     /// - Parameter unit: what the flag counts, if that is time; it then also takes a duration such as 5s.
-    func integer(_ name: String, in bounds: ClosedRange<Int64>, of unit: Duration? = nil)
+    func integer(
+        _ name: String, in bounds: ClosedRange<Int64>,
+        of unit: (length: Duration, name: String)? = nil
+    )
         throws(CommandError)
         -> Int64
     {
-        let count = unit.flatMap { GoDuration.count(of: $0, in: text(name)) }
+        let count = unit.flatMap { GoDuration.count(of: $0.length, in: text(name)) }
         guard let value = count ?? Int64(text(name)), bounds.contains(value) else {
             throw .usage(
-                "--\(name): \"\(text(name))\" is not valid: expected a whole number from "
-                    + "\(bounds.lowerBound) to \(bounds.upperBound)")
+                "--\(name): \"\(text(name))\" is not valid: expected a whole number "
+                    + "\(unit.map { "of \($0.name) " } ?? "")from \(bounds.lowerBound) to \(bounds.upperBound)"
+            )
         }
         return value
     }

@@ -49,6 +49,11 @@ struct CommandGroup: Sendable {
 extension Command {
     static let all = CommandGroup.all.flatMap(\.commands)
 
+    /// The commands of etcdctl that a new user is most likely to try here.
+    private static let etcdctlCommands: Set = [
+        "get", "put", "del", "txn", "watch", "lease", "member", "endpoint", "user", "role", "auth",
+    ]
+
     enum Request {
         case run(Command, arguments: [String])
         /// Help text for standard output.
@@ -74,6 +79,9 @@ extension Command {
         }
         for command in all where command.aliases.contains(first) {
             return .run(command, arguments: rest)
+        }
+        guard !etcdctlCommands.contains(first) else {
+            throw .usage("\"\(first)\" is a command of etcdctl, which works with Martlet unchanged")
         }
         let family = all.filter { $0.words[0] == first }
         if !family.isEmpty, ["--help", "-help", "-h"].contains(rest.first) {

@@ -19,7 +19,7 @@ struct EndpointFlags {
     static let timeoutFlag = CommandFlag(
         "timeout", default: "",
         help:
-            "How long to wait for the response to each request, such as 2s. By default, long enough for an election."
+            "How long to wait for a member's response, and to retry, such as 2s. The default outlasts an election."
     )
     static let ofEtcdctl = [
         CommandFlag(
@@ -59,11 +59,9 @@ struct EndpointFlags {
     /// - Parameters:
     ///   - nodes: HOST:PORT of members that share one certificate; replaces --endpoints.
     ///   - source: the URLs of a standby's source; replaces --endpoints.
-    ///   - timeout: replaces --timeout.
-    init(_ flags: CommandFlags, nodes: [String]? = nil, source: String? = nil, timeout: Int? = nil)
-        throws(CommandError)
+    init(_ flags: CommandFlags, nodes: [String]? = nil, source: String? = nil) throws(CommandError)
     {
-        self.timeout = timeout == nil ? try flags.timeout() : timeout
+        timeout = try flags.timeout()
         func given(_ name: String) -> String? {
             if name == "endpoints", let source { return source }
             guard !flags.isGiven(name) else { return flags.text(name) }

@@ -51,6 +51,8 @@ def test_the_manual_and_the_completions_have_every_flag(tmp_path):
         page = (tmp_path / name).read_text()
         page = re.sub(r"\\f[BIR]|\\", "", page)
         assert flags <= set(re.findall(r"(?:--|-l )([a-z0-9-]+)", page)) and "add-member" in page, name
+    files = re.search(r"^ +(.*)\) _filedir; return", (tmp_path / "bash/martlet").read_text(), re.M)[1].split(" | ")
+    assert "--out" in files and "--timeout" not in files
 
 
 def test_offline_commands_read_the_servers_variables(tmp_path, monkeypatch):

@@ -59,14 +59,14 @@ def test_the_released_spellings_mean_what_the_current_ones_do(server, tmp_path):
     assert json.loads(same(*([*diff, *line] for line in lines)))["created"] == 2
     assert "10m ago" in refused(*diff, "--from=yesterday", saying="yesterday", status=2)
     history = ["history", "/", "--since=1", "--format=json"]
-    assert "/" in same([*history, "--from", server.url], [*history, "--source", server.url])
+    assert same([*history, "--from", server.url], [*history, "--source", server.url], [*history, endpoints])
 
     status = ["snapshot", "status", saved]
     assert json.loads(same(*([*status, flag, "json"] for flag in ("--format", "-f", "--write-out", "-w"))))["totalKey"]
     for flag in "--out", "--output":
         martlet("export", saved, flag, tmp_path / flag)
         assert json.loads(martlet("snapshot", "status", tmp_path / flag, "--format=json").stdout)["revision"] == 2
-    assert "2" in same(*(["shell", "SELECT 1 + 1", *flags] for flags in (
+    assert "42" in same(*(["shell", "SELECT 6 * 7", *flags] for flags in (
         [endpoints, "--format=table", "--timeout=5s"], ["--servers", server.endpoint, "-f=tabular", "--timeout=5000"])))
     for flag in "--ttl=3d", "--days=3":
         martlet("init", "--members=n1=127.0.0.1", flag, "--out", tmp_path / flag)
@@ -113,10 +113,14 @@ def test_a_mistyped_word_suggests_the_nearest(typed, meant):
     assert done.stderr.endswith(f"did you mean {meant}?\n")
 
 
-@pytest.mark.parametrize("typed", ["serve", "put a b", "backup everything", "status --verbose"])
+@pytest.mark.parametrize("typed", ["serve", "get a", "config get", "backup everything", "snapshot status f --x"])
 def test_an_unrelated_word_gets_no_suggestion(typed):
     done = martlet(*typed.split(), status=None)
     assert done.returncode >= 2 and "did you mean" not in done.stderr
+
+
+def test_a_command_of_etcdctl_is_named_as_such():
+    refused("put", "a", "b", saying='"put" is a command of etcdctl', status=2)
 
 
 def test_timeout_ends_the_wait_for_a_member_that_hangs(tmp_path):
@@ -136,3 +140,4 @@ def test_timeout_ends_the_wait_for_a_member_that_hangs(tmp_path):
         server.resume()
         martlet("quota", "list", f"--endpoints={server.endpoint}", "--timeout=30s")
     refused("quota", "list", "--timeout=5", saying="expected a duration", status=2)
+    refused("quota", "list", "--timeout=0s", saying="between 100ms and 10m", status=2)

@@ -11,7 +11,6 @@ internal import Offline
 internal import Transport
 
 struct ConfigClient {
-
     static let credentialsFlag = CommandFlag(
         "send-credentials", default: "false",
         help:

@@ -33,19 +33,26 @@ enum DiffCommand {
         run: run)
 
     /// Translates the released spelling, in which --from was the earlier point and --source the backup.
-    private static func currentSpelling(of flags: CommandFlags) -> CommandFlags {
-        let text = flags.text("from")
-        var isPlace = text.contains("://") || access(text, F_OK) == 0
+    private static func currentSpelling(of flags: CommandFlags) throws(CommandError) -> CommandFlags
+    {
+        let current = flags.renaming(["source": "from"])
+        guard flags.isGiven("from"), !flags.isGiven("since") else { return current }
+        let released = flags.renaming(["from": "since", "source": "from"])
+        if flags.isGiven("source") { return released }
         if case .success = Result(catching: { try HistoryPoint("from", of: flags) }) {
-            isPlace = false
+            return released
         }
-        let isReleased = !flags.isGiven("since") && (flags.isGiven("source") || !isPlace)
-        return flags.renaming(
-            isReleased ? ["from": "since", "source": "from"] : ["source": "from"])
+        let place = flags.text("from")
+        guard place.contains("://") || access(place, F_OK) == 0 else {
+            throw .usage(
+                "--from: there is no backup \"\(place)\". For the earlier point, use --since with "
+                    + HistoryPoint.acceptedFormats)
+        }
+        return current
     }
 
     private static func run(_ given: CommandFlags) throws(CommandError) {
-        let flags = currentSpelling(of: given)
+        let flags = try currentSpelling(of: given)
         let from = try HistoryPoint("since", of: flags)
         let to = try HistoryPoint("to", of: flags)
         let output = try OutputFormat(flags)

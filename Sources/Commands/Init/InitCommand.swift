@@ -45,7 +45,7 @@ enum InitCommand {
     }
 
     static func days(_ flags: CommandFlags) throws(CommandError) -> Int {
-        Int(try flags.integer("ttl", in: 1...36_500, of: .seconds(86_400)))
+        Int(try flags.integer("ttl", in: 1...36_500, of: (.seconds(86_400), "days")))
     }
 
     /// Refuses a member list that is too long, has reserved or duplicate names, or has conflicting addresses.

@@ -35,7 +35,7 @@ enum TokenCommands {
         let format = try OutputFormat(flags)
         let endpoints = try EndpointFlags(flags)
         let targets = endpoints.addingGuessedURLs.urls.map(endpoints.target)
-        var startup = Startup()
+        var startup = Startup(timeout: endpoints.timeout)
         while !targets.contains(where: \.acceptsConnections), startup.pause() {}
         try invite(uses, seconds: seconds, by: CAClient(endpoints), format: format)
     }

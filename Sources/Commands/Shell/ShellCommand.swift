@@ -47,7 +47,7 @@ enum ShellCommand {
                 help: "Output format: table, json or csv."),
             CommandFlag(
                 "timeout", default: "10s",
-                help: "How long to wait for the response to each query, at most 1m."),
+                help: "How long a member may take for each query, at most 1m."),
             CommandFlag(
                 "local", default: "false",
                 help:

@@ -57,13 +57,10 @@ final class ShellSession {
         }
         self.format = format
         isLocal = try flags.boolean("local")
-        timeout = Int(try flags.integer("timeout", in: 1...60_000, of: .milliseconds(1)))
-        // The member gets another second to report that a query has timed out.
-        let endpoints = try EndpointFlags(
-            flags, nodes: Self.nodes(flags),
-            timeout: flags.isGiven("timeout") ? timeout + 1000 : nil)
+        timeout = Int(
+            try flags.integer("timeout", in: 1...60_000, of: (.milliseconds(1), "milliseconds")))
         connection = ClusterClient(
-            endpoints, timeout: timeout,
+            try EndpointFlags(flags, nodes: Self.nodes(flags)), timeout: timeout,
             awaitsRecovery: false, needsLeader: !isLocal)
     }
 

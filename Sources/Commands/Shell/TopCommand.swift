@@ -27,7 +27,8 @@ enum TopCommand {
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
         let session = try ShellSession(flags)
-        let interval = UInt32(try flags.integer("interval", in: 1...3600, of: .seconds(1)))
+        let interval = UInt32(
+            try flags.integer("interval", in: 1...3600, of: (.seconds(1), "seconds")))
         let lines = Int(try flags.integer("lines", in: 1...10_000))
         var usage = ClusterUsage(session)
         try usage.refresh(lines: lines)

@@ -10,7 +10,6 @@ internal import Transport
 
 /// Confined to one thread.
 struct StandbyClient {
-
     private static let pollMicroseconds: UInt32 = 25_000
     /// Longer than a member waits before it asks for missing credentials again.
     private static let settleSeconds: UInt64 = 10

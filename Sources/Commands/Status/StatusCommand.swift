@@ -61,10 +61,7 @@ enum StatusCommand {
             }
             return kind
         }
-        let timeout = try flags.duration("timeout").milliseconds
-        guard (100...600_000).contains(timeout) else {
-            throw .usage("--timeout must be between 100ms and 10m")
-        }
+        let timeout = try flags.timeoutMilliseconds()
         let endpoints = try EndpointFlags(flags)
         let began = MonotonicClock.nanoseconds
         let share = UInt64(timeout) * 10_000

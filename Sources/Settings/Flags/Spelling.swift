@@ -6,9 +6,9 @@ package enum Spelling {
     package static func nearest(to word: String, among names: [String]) -> String? {
         let length = word.utf8.count
         let near = names.map { (name: $0, distance: editDistance($0, word)) }.filter {
-            // Two edits turn a short word into an unrelated one, unless they only swap letters.
+            // Few edits turn a short word into an unrelated one, unless they only swap letters.
             let isLenient = length > 5 || $0.name.sorted() == word.sorted()
-            return $0.distance <= (isLenient ? max(2, length / 5) : 1)
+            return $0.distance <= (isLenient ? max(2, length / 5) : length / 4)
         }
         return near.min { $0.distance < $1.distance }?.name
     }
