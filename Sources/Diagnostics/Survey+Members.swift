@@ -78,7 +78,8 @@ extension Survey {
             .learner, impact: .risk,
             summary: "The cluster would tolerate more failures if its learners voted.",
             evidence: ready.map { "\($0.name) has caught up, but is a learner." },
-            fix: "Run "
+            fix: (isManaged
+                ? "The cluster promotes them within seconds. If it does not, run " : "Run ")
                 + ready.map { "\"etcdctl member promote \($0.row.id.idText)\"" }.joined(
                     separator: " and ") + ".")
     }

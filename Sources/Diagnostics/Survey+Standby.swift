@@ -98,7 +98,8 @@ extension Survey {
             summary: "This cluster accepts writes, and so does its promoted standby (split brain).",
             evidence: ["The cluster in standby-of was promoted."],
             fix:
-                "Run \"martlet demote\" on the site that clients should not use, and then \"martlet resync\"."
+                "Run \"martlet demote\" on the site that clients should not use. Then \"martlet resync --replace\" "
+                + "discards its data, and makes it the standby."
         )
     }
 

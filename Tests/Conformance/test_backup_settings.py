@@ -30,7 +30,7 @@ def test_a_point_before_the_settings_gets_those_of_the_place(tmp_path):
     flags = [f"--martlet-backup-dir={tmp_path}"]
     with guarded(*flags) as (_, old), Server(flags, start=False) as new:
         at = [f"--endpoints={old.url}", LOGIN]
-        martlet("config", "set", "backup-continuous=true", *at)
+        assert "shared backup directory" in martlet("config", "set", "backup-continuous=true", *at).stderr
         martlet("backup", "check", *at)
         shutil.copytree(tmp_path / "archive", early := tmp_path / "early/archive")
         martlet("config", "set", "backup-retention=90d", *at)

@@ -183,6 +183,12 @@ enum ConfigCommands {
         {
             Console.warn("martlet: the backups are not encrypted: see Encryption.md")
         }
+        let bucket = changes[.bucket] ?? record.backup.values[.bucket]
+        if (changes[.continuous] ?? nil)?.text == "true", bucket == nil {
+            Console.warn(
+                "martlet: without backup-s3, the members need a shared backup directory or a bucket in their "
+                    + "flags, or each new leader leaves a gap: see Backup.md")
+        }
         if let place =
             (changes[.bucket] ?? changes[.keep].map { _ in record.backup.values[.bucket] }) ?? nil,
             survey.reporting.contains(where: { $0.report.backupIntervalSeconds > 0 })

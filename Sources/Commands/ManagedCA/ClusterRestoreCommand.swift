@@ -189,8 +189,9 @@ enum ClusterRestoreCommand {
         }
         try ConfigClient.confirm(
             [
-                "Its members do not respond, but they may only be cut off. If they come back, two clusters will "
-                    + "accept your applications' writes. Confirm that the old cluster is gone permanently."
+                "The old cluster's members do not respond, but they may only be cut off. If they come back, two "
+                    + "clusters will accept your applications' writes. "
+                    + "Confirm that the old cluster is gone permanently."
             ], flags)
         try source.checkNobodyWrites(
             after: lost.contents, to: lost.place, by: lost.record.config.backup)

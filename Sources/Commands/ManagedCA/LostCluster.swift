@@ -106,7 +106,8 @@ struct LostCluster {
         let former =
             record.peerURLs.compactMap(EndpointURL.init(valid:)).map(\.host) + record.ca.sharedHosts
         let names = Set(former).subtracting(kept).sorted()
-        let unknown = record.flagNames.isEmpty ? "any --san" : "a --san of a single host"
+        let unknown =
+            record.flagNames.isEmpty ? "any --san" : "those from --san of \"cluster join\", if any"
         let listed = names.isEmpty ? "" : "\(names.joined(separator: ", ")), and "
         // The backup flags return as cluster settings.
         let restored =
