@@ -42,8 +42,10 @@ def quota_help(release: Path) -> str:
     return subprocess.run([release, "quota", "set", "--help"], capture_output=True, text=True, check=False).stdout
 
 
-def skip_if_has_cluster_settings(release: Path) -> None:
+def skip_unless_lacks_only_cluster_settings(release: Path) -> None:
     """Encrypted backups were released together with `martlet config`."""
+    if not reads_version_2(release):
+        pytest.skip("the older release needs another layout")
     result = subprocess.run([release, "config", "--help"], capture_output=True, text=True, check=False)
     if result.returncode == 0 and "martlet config set" in result.stdout:
         pytest.skip("the older release has cluster settings and encryption")

@@ -18,7 +18,7 @@ from cluster import Cluster, wait_until
 from managed_hosts import application, etcdctl
 from migration import martlet, refused, restore_flags, tool
 from offsite import PLACE, access, bucket_for
-from releases import older_release, skip_if_has_cluster_settings
+from releases import older_release, skip_unless_lacks_only_cluster_settings
 from s3 import Bucket
 from server import Server
 from status import finding, flags_of, status
@@ -210,7 +210,7 @@ def test_a_restored_cluster_warns_until_its_archive_is_turned_off(tmp_path, is_f
 @pytest.mark.target("upgrade")
 @pytest.mark.cluster
 def test_an_older_member_prevents_a_setting_and_a_downgraded_one_is_reported():
-    skip_if_has_cluster_settings(older_release())
+    skip_unless_lacks_only_cluster_settings(older_release())
     with Cluster(3) as cluster:
         flags, member = flags_of(cluster), cluster.members[cluster.follower()]
         martlet("config", "set", "quota-backend-bytes=1GiB", *flags)

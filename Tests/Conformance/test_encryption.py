@@ -13,7 +13,7 @@ from archives import CONTINUOUS, archiving, contents, restored
 from client import Client
 from cluster import Cluster, wait_until
 from migration import martlet, refused, restore_flags, tool
-from releases import older_release, skip_if_has_cluster_settings
+from releases import older_release, skip_unless_lacks_only_cluster_settings
 from server import Server
 from status import finding, flags_of, status
 
@@ -200,7 +200,7 @@ def test_a_leader_without_the_key_writes_no_plain_backup(place, key):
 @pytest.mark.target("upgrade")
 @pytest.mark.cluster
 def test_an_older_release_neither_starts_nor_joins_until_encryption_is_off(place, key):
-    skip_if_has_cluster_settings(older_release())
+    skip_unless_lacks_only_cluster_settings(older_release())
     flags = (f"--martlet-backup-dir={place}", *CONTINUOUS)
     with Cluster(3, flags=(*flags, f"--martlet-backup-key-file={key}")) as cluster:
         member = cluster.members[cluster.follower()]
