@@ -124,7 +124,7 @@ help:
 	@echo '  make standby-sim     simulate a source and its standby through faults and promotions (SEEDS=1..200)'
 	@echo '  make patroni         test a PostgreSQL failover with Patroni (installs both, from Debian and PyPI)'
 	@echo '  make browser         test the status page in Chromium, with screenshots in .build/screenshots'
-	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7)'
+	@echo '  make v2              compare 100,000 random v2 API requests between Martlet and etcd 3.5 (SEED=7 REQUESTS=2000)'
 	@echo '  make testbed-seeds   check that the testbed accuses no correct client in 50 seeds (FLAGS=--help)'
 	@echo '  make testbed-pairs   run the testbed on buggy and fixed releases of real etcd clients (FLAGS=--help)'
 	@echo '  make fuzz            fuzz the parsers and permission checks (SECONDS_PER_TARGET=60)'
@@ -374,9 +374,10 @@ browser: build
 	Tests/Conformance/tools.sh --browser
 	MARTLET_SCREENSHOTS='$(CURDIR)/.build/screenshots' $(PYTEST) --target $@
 
+v2: REQUESTS = 100000
 v2: build
 	Tests/Conformance/tools.sh --etcd
-	MARTLET_V2_REQUESTS=100000 MARTLET_V2_SEED=$(or $(SEED),22) $(PYTEST) --target $@
+	MARTLET_V2_REQUESTS=$(REQUESTS) MARTLET_V2_SEED=$(or $(SEED),22) $(PYTEST) --target $@
 
 testbed-seeds: testbed
 	Tests/Conformance/tools.sh

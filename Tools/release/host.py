@@ -41,6 +41,10 @@ def program(name: str) -> Requirement:
     return lambda: None if shutil.which(name) else f"{name} is not installed"
 
 
+def library(module: str, package: str) -> Requirement:
+    return lambda: None if succeeds("pkg-config", "--exists", module) else f"{package} is not installed"
+
+
 def binary(variable: str) -> Requirement:
     return lambda: None if shutil.which(os.environ.get(variable, "")) else f"{variable} names no program"
 

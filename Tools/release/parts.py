@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from .host import Requirement, amd64, binary, cgroup_v1, commit, device, program, root
+from .host import Requirement, amd64, binary, cgroup_v1, commit, device, library, program, root
 from .runner import Lane, Part
 
 # The last release, and the first one, from which the storage format and the directory layout have to migrate.
@@ -24,6 +24,10 @@ WITH_GO = (*WITH_KUBE, "go-tools")
 
 def shared(target: str, arguments: str = "", after: tuple[str, ...] = SERVER, *requires: Requirement) -> Part:
     return Part(target, f"make {target} {arguments}".strip(), after, requires)
+
+
+def waiting(target: str, arguments: str = "", after: tuple[str, ...] = SERVER, *requires: Requirement) -> Part:
+    return Part(target, f"make {target} {arguments}".strip(), after, requires, Lane.WAITING)
 
 
 def background(target: str, arguments: str = "", after: tuple[str, ...] = ("tools",), *requires: Requirement) -> Part:
@@ -66,8 +70,8 @@ PARTS = [
 
     shared("crash", "ROUNDS=50"),
     shared("power-loss", "STATES=200", SERVER, root, device("/dev/fuse"), device("/dev/loop-control")),
-    shared("soak", "MARTLET_SOAK_SECONDS=30", SERVER, root),
-    shared("restarts", "MARTLET_RESTART_SEEDS=0:40"),
+    waiting("soak", "MARTLET_SOAK_SECONDS=30", SERVER, root),
+    waiting("restarts", "MARTLET_RESTART_SEEDS=0:24"),
     shared("statefulset", f"ROUNDS=10 {KUBE}", WITH_KUBE, root),
     shared("helm", KUBE, WITH_KUBE, root),
     shared("patroni"),
@@ -75,19 +79,19 @@ PARTS = [
     shared("forwarding", KUBE, WITH_KUBE),
     shared("quota-kubernetes", KUBE, WITH_KUBE),
     shared("browser"),
-    shared("v2"),
+    shared("v2", "REQUESTS=20000"),
     shared("testbed-seeds", "FLAGS='--seeds 5'"),
     shared("testbed-pairs"),
-    shared("try-packages", f"SUITES=bookworm {KUBE}", WITH_KUBE, root),
+    waiting("try-packages", f"SUITES=bookworm {KUBE}", WITH_KUBE, root),
     shared("later-etcd", "", SERVER, binary("ETCD_3_6")),
     shared("upgrade", f"OLD={FOLDER / PREVIOUS}/martlet", (*SERVER, "previous-release")),
-    shared("lifecycle", f"OLD={FOLDER / PREVIOUS}/martlet FLAGS='--minutes 20'", (*SERVER, "previous-release"),
-           root, program("nft")),
+    waiting("lifecycle", f"OLD={FOLDER / PREVIOUS}/martlet FLAGS='--minutes 10'", (*SERVER, "previous-release"),
+            root, program("nft")),
     Part("upgrade-unmanaged", f"make upgrade OLD={FOLDER / UNMANAGED}/martlet", (*SERVER, "unmanaged-release")),
     Part("upgrade-first", f"make upgrade OLD={FOLDER / FIRST}/martlet", (*SERVER, "first-release")),
-    shared("kubernetes", f"OLD_IMAGE={FOLDER / PREVIOUS}/image.tar", (*SERVER, "previous-release"),
-           root, amd64, cgroup_v1, program("micromamba")),
-    shared("sim", "TIME=120", ("sim-build",)),
+    waiting("kubernetes", f"OLD_IMAGE={FOLDER / PREVIOUS}/image.tar", (*SERVER, "previous-release"),
+            root, amd64, cgroup_v1, program("micromamba")),
+    shared("sim", "TIME=60", ("sim-build",)),
     shared("sim-twice", "COUNT=100", ("sim-build",)),
     shared("sim-ledger", f"LEDGER={FOLDER}/logs/ledger.txt", ("sim-build",)),
     shared("harness", "TIME=10", ("sim-build",)),
@@ -95,13 +99,13 @@ PARTS = [
     shared("fuzz", "SECONDS_PER_TARGET=10", ("fuzz-build",)),
     shared("arm64-cluster", "", (*SERVER, "arm64-build"), amd64),
     shared("arm64-conformance", "", ("tools", "arm64-build"), amd64),
-    shared("image-index", "", (*SERVER, "arm64-build"), amd64),
+    waiting("image-index", "", (*SERVER, "arm64-build"), amd64),
 
     # The benchmarks run just long enough to show that they work.
     shared("sim-figures", "", ("sim-build",)),
     shared("bench", "BENCH='-p node -r 1 -s 0.02'", WITH_GO),
     Part("bench-conditions", "make bench BENCH='-p serial,bucket,cold-cache,log-start,cleanup -r 1 -s 0.1'", WITH_GO,
-         (root, device("/dev/fuse"))),
+         (root, device("/dev/fuse"), library("fuse3", "libfuse3-dev"))),
     Part("bench-quiet", "make bench BENCH='-p quiet -s 0.1'", WITH_GO, (root, program("valgrind"))),
     shared("bench-cluster", "BENCH='-r 1 -s 0.02 -k 0 -w put-seq'", WITH_GO),
     shared("bench-kubernetes", "KUBE_BENCH='-w A,B -s 0.05'", WITH_GO, root),

@@ -28,7 +28,8 @@ INHERITED = re.compile(
 class Lane(enum.Enum):
     """Builds take as long as all suites together, and most suites wait more than they compute."""
 
-    SHARED = "runs beside one background part"
+    SHARED = "runs beside one waiting and one background part"
+    WAITING = "mostly waits for restarts and timers, or writes the packages, which two parts must not do at once"
     BACKGROUND = "has no time limits, and gets only the processor time that nothing else wants"
     ALONE = "measures time, or does as much work as fits a time"
 
