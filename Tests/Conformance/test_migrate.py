@@ -641,7 +641,7 @@ def test_export_refuses_what_it_must(tmp_path: Path) -> None:
         client.put(b"a")
         refused("export", server.data_dir, f"--output={tmp_path / 'x'}", saying="another process")
         server.stop()
-        refused("export", server.data_dir, saying="--output is required", status=2)
+        refused("export", server.data_dir, saying="--out is required", status=2)
         assert "members" not in martlet("export", server.data_dir, f"--output={tmp_path / 'x'}").stderr
         refused("export", server.data_dir, f"--output={tmp_path / 'x'}", saying="exists")
         refused("export", tmp_path, f"--output={tmp_path / 'y'}", saying="not a Martlet data directory")

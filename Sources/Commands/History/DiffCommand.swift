@@ -38,15 +38,13 @@ enum DiffCommand {
         let current = flags.renaming(["source": "from"])
         guard flags.isGiven("from"), !flags.isGiven("since") else { return current }
         let released = flags.renaming(["from": "since", "source": "from"])
-        if flags.isGiven("source") { return released }
-        if case .success = Result(catching: { try HistoryPoint("from", of: flags) }) {
-            return released
-        }
+        guard !flags.isGiven("source"),
+            case .failure(let reason) = Result(catching: { try HistoryPoint("since", of: released) }
+            )
+        else { return released }
         let place = flags.text("from")
         guard place.contains("://") || access(place, F_OK) == 0 else {
-            throw .usage(
-                "--from: there is no backup \"\(place)\". For the earlier point, use --since with "
-                    + HistoryPoint.acceptedFormats)
+            throw .usage("--from: there is no backup \"\(place)\". Nor does it work as \(reason)")
         }
         return current
     }
