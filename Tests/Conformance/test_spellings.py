@@ -41,6 +41,13 @@ def test_every_released_command_takes_its_released_flags():
         assert martlet(*command.split(), "--help", *valued, *plain).stdout.lower().startswith("usage: martlet"), command
 
 
+@pytest.fixture
+def server():
+    """The shared server has other tests' keys and compactions."""
+    with Server() as own:
+        yield own
+
+
 def test_the_released_spellings_mean_what_the_current_ones_do(server, tmp_path):
     endpoints, saved = f"--endpoints={server.endpoint}", tmp_path / "saved"
     with Client(server.endpoint) as client:
