@@ -1,10 +1,11 @@
 """procedures.py: runs the procedures of the manual's Kubernetes.md, StandbyOnKubernetes.md and Kubeadm.md on the node.
 
-    procedures.py [GROUP...]        default: all groups
+    procedures.py [GROUP...] [--without GROUP...]       default: all groups
 
 Belongs here: the order of the groups, and the report. Never here: their steps (chart.py and its neighbors).
 """
 
+import argparse
 import sys
 import time
 import traceback
@@ -45,9 +46,13 @@ def run_group(name: str) -> list[str]:
 
 
 def main() -> None:
-    names = sys.argv[1:] or list(GROUPS)
-    if not set(names) <= GROUPS.keys():
-        sys.exit(f"The groups are: {' '.join(GROUPS)}")
+    parser = argparse.ArgumentParser()
+    parser.add_argument("groups", nargs="*")
+    parser.add_argument("--without", nargs="*", default=[])
+    options = parser.parse_args()
+    names = set(options.groups or GROUPS) - set(options.without)
+    if not names or not {*options.groups, *options.without} <= GROUPS.keys():
+        sys.exit(f"Choose at least one of these groups: {' '.join(GROUPS)}")
     failed = [title for name in GROUPS if name in names for title in run_group(name)]
     if failed:
         sys.exit("\n  ".join(["These steps failed:", *failed]))

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # run.sh: starts a node, runs the documented procedures on it, and stops it; `make kubernetes`.
 #   run.sh IMAGE [OLD_IMAGE]      files that `make image` built; the first installation uses OLD_IMAGE
-# ONLY may name some of the groups in procedures.py.
+# ONLY may name some of the groups in procedures.py, and WITHOUT those to leave out.
 # Belongs here: the node's lifetime, and what is copied to it. Never here: the steps (procedures.py).
 set -euo pipefail
 HERE=$(cd "$(dirname "$0")" && pwd)
@@ -17,5 +17,5 @@ trap '"$node" down' EXIT
 "$node" load "$image" localhost/martlet:new
 "$node" load "$image" localhost/martlet:again
 "$node" copy "$HERE" "$HERE"/../../Deploy/{chart,kubernetes} "$HERE/../../Documentation/migrate/Kubeadm.md"
-read -ra groups <<<"${ONLY:-}"
-"$node" run python3 -u /tmp/Kubernetes/procedures.py "${groups[@]}"
+read -ra selection <<<"${ONLY:-} --without ${WITHOUT:-}"
+"$node" run python3 -u /tmp/Kubernetes/procedures.py "${selection[@]}"

@@ -20,6 +20,7 @@ KUBE = f"KUBE_BIN=$PWD/{CONDA}/bin"
 SERVER = ("tools", "build")
 WITH_KUBE = (*SERVER, "kubernetes-tools")
 WITH_GO = (*WITH_KUBE, "go-tools")
+NODE = (root, amd64, cgroup_v1, program("micromamba"))
 
 
 def shared(target: str, arguments: str = "", after: tuple[str, ...] = SERVER, *requires: Requirement) -> Part:
@@ -76,7 +77,6 @@ PARTS = [
     shared("helm", KUBE, WITH_KUBE, root),
     shared("patroni"),
     shared("recovery", f"MINIO={CONDA}/bin/minio {KUBE}", WITH_KUBE),
-    shared("forwarding", KUBE, WITH_KUBE),
     shared("quota-kubernetes", KUBE, WITH_KUBE),
     shared("browser"),
     shared("v2", "REQUESTS=20000"),
@@ -89,8 +89,8 @@ PARTS = [
             root, program("nft")),
     Part("upgrade-unmanaged", f"make upgrade OLD={FOLDER / UNMANAGED}/martlet", (*SERVER, "unmanaged-release")),
     Part("upgrade-first", f"make upgrade OLD={FOLDER / FIRST}/martlet", (*SERVER, "first-release")),
-    waiting("kubernetes", f"OLD_IMAGE={FOLDER / PREVIOUS}/image.tar", (*SERVER, "previous-release"),
-            root, amd64, cgroup_v1, program("micromamba")),
+    waiting("kubernetes", f"OLD_IMAGE={FOLDER / PREVIOUS}/image.tar WITHOUT=timing", (*SERVER, "previous-release"),
+            *NODE),
     shared("sim", "TIME=60", ("sim-build",)),
     shared("sim-twice", "COUNT=100", ("sim-build",)),
     shared("sim-ledger", f"LEDGER={FOLDER}/logs/ledger.txt", ("sim-build",)),
@@ -117,6 +117,8 @@ PARTS = [
           WITH_KUBE, root),
 
     alone("conformance"),
+    alone("forwarding", KUBE, WITH_KUBE),
+    Part("kubernetes-timing", "make kubernetes ONLY=timing", SERVER, NODE, Lane.ALONE),
     alone("steady", "STEADY='-t 60'", WITH_GO),
     alone("greedy", "FLAGS='--seconds 120' FLEET_SECONDS=60"),
     alone("availability", f"{KUBE} FLAGS='--again full-disk hung-disk cut-link crash-loop'", WITH_GO, root),
