@@ -78,13 +78,17 @@ final class Network {
         let from = process.node.machine
         guard let to = world.machine(of: message.to.rawValue) else { return }
         if let onHeartbeat, case .heartbeat = message.body { onHeartbeat(from, to) }
+        let pathIndex = Self.pathIndex(from, to)
+        if blocks[pathIndex] > 0 || delays[pathIndex] > 0 || !filters[pathIndex].isEmpty {
+            process.node.hadLinkFault = true
+            world.nodes[to].hadLinkFault = true
+        }
         let link = link(from, to, .log)
         guard link.isUp else { return traceUnsent(message, .lost, from, to, "no connection") }
         guard link.inFlight < settings.capacity else {
             traceUnsent(message, .lost, from, to, "the link is full")
             return world.faults.count(.pathFull)
         }
-        let pathIndex = Self.pathIndex(from, to)
         if !filters[pathIndex].isEmpty,
             filters[pathIndex].contains(where: { $0.matches(message.body) })
         {

@@ -25,9 +25,11 @@ extension World {
         if status == WatchHub.transferInterrupted, process.status.published.compactedRevision > 0 {
             return
         }
-        // A slow disk can stall a member with a small memory limit, and the stall lasts until the member catches up.
+        // A member with a small memory limit refuses entries at times. It stalls if a slow disk keeps its memory full,
+        // or if a faulty link keeps the leader from resending them. The stall lasts until the member catches up.
         let wasSlow = process.node.disk.syncMicrosecondsMax > setup.disk.syncMicroseconds
-        if process.status.appends.isStalled, setup.memoryLimits != nil, wasSlow { return }
+        let mayStall = setup.memoryLimits != nil && (wasSlow || process.node.hadLinkFault)
+        if process.status.appends.isStalled, mayStall { return }
         let isLeaderMissing = needsLeader && process.status.raft.leader == nil
         guard process.acceptsCalls, !process.status.raft.isLearner, process.node.disk.isHealthy,
             !isLeaderMissing

@@ -12,8 +12,10 @@ import Testing
 @Suite("service")
 struct ServiceTests {
     /// A cluster of three that has a leader, and of which no client asks anything.
-    private func quiet() -> World {
-        let world = World(setup: WorldSetup(seed: 1), keepsLines: false)
+    private func quiet(memoryLimits: ClosedRange<UInt64>? = nil) -> World {
+        var setup = WorldSetup(seed: 1)
+        setup.memoryLimits = memoryLimits
+        let world = World(setup: setup, keepsLines: false)
         world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
         return world
@@ -51,6 +53,29 @@ struct ServiceTests {
             let call = watch(world, 0)
             #expect(call.isOpen)
             excuse(try #require(world.nodes[0].process))
+            call.finish(EtcdError.stopped.status)
+            #expect(world.failure?.rule == (number == 0 ? "stream end" : nil))
+        }
+    }
+
+    @Test("stream end: a stall is a reason only after a fault of the member's disk or link")
+    func stalls() throws {
+        let faults: [(World, _ follower: Int, _ leader: Int) -> Void] = [
+            { _, _, _ in },
+            { world, follower, _ in world.nodes[follower].disk.faults.syncMicroseconds = 50_000 },
+            { $0.network.block(from: $1, to: $2, resets: false) },
+            { $0.network.delays[Network.pathIndex($1, $2)] = 1000 },
+            { $0.network.filters[Network.pathIndex($2, $1)] = [.appends] },
+        ]
+        for (number, fault) in faults.enumerated() {
+            let world = quiet(memoryLimits: (64 << 20)...(64 << 20))
+            defer { world.release() }
+            let leader = try #require(world.clients.operators.leader?.machine)
+            let follower = (leader + 1) % 3
+            fault(world, follower, leader)
+            let call = watch(world, follower)
+            #expect(call.isOpen)
+            try #require(world.nodes[follower].process).status.appends.isStalled = true
             call.finish(EtcdError.stopped.status)
             #expect(world.failure?.rule == (number == 0 ? "stream end" : nil))
         }
