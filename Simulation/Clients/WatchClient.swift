@@ -54,6 +54,8 @@ final class WatchClient: SimulatedClient {
         workload = Workload(.watch)
         random = world.clients.randomStream(of: number)
         add(Watch(client: number, number: 0, span: .everything, previous: true))
+        // Faults may keep this client from connecting until many revisions exist.
+        watches[0].next = 1
     }
 
     init(world: World, number: Int, workload: Workload) {
