@@ -83,12 +83,12 @@ extension World {
         failLiveness("machines \(unresponsive) did not respond to a read", quorum)
     }
 
-    /// Retries a read of all keys on a machine until it succeeds or the member turns out not to be a voter.
+    /// Retries a read of all keys on a machine until it succeeds, unless the member is no voter or is stranded.
     private func readUntilSuccess(_ machine: Int, _ done: @escaping () -> Void) {
         let node = nodes[machine]
         let own = node.identity.member
         let hasVote = node.process?.replica.node.membership.isVoter(own) ?? true
-        guard hasVote, !node.isRetired, !node.isWiped else { return done() }
+        guard hasVote, !node.isRetired, !node.isWiped, !isStranded(machine) else { return done() }
         let read = Request.range(RangeRead(.everything))
         clients.run(ClientGroup.prober, machine, read, timeout: .seconds(5)) { [self] outcome in
             if case .answered = outcome { return done() }
