@@ -189,13 +189,14 @@ public final class ClientGroup {
         var response: [UInt8]?
         var isOver = false
         let start = world.nodes[machine].servingProcess
+        let sent = world.now
         let call = call(machine, method, message, token: token) {
             response = $0
         } onEnd: { [world] status in
             guard !isOver else { return }
             isOver = true
             if status.code == .ok, let response { return end(.message(response)) }
-            world.checkFailedRequest(status, on: world.nodes[machine], start: start)
+            world.checkFailedRequest(status, on: world.nodes[machine], start: start, sent: sent)
             end(.status(status))
         }
         world.schedule(after: timeout) { [self] in
@@ -386,10 +387,11 @@ public final class ClientGroup {
             end(reply)
         }
         let start = world.nodes[machine].servingProcess
+        let sent = world.now
         call = self.call(machine, .leaseKeepAlive, message) {
             finish(.message($0))
         } onEnd: { [world] status in
-            world.checkFailedRequest(status, on: world.nodes[machine], start: start)
+            world.checkFailedRequest(status, on: world.nodes[machine], start: start, sent: sent)
             finish(.status(status))
         }
         world.schedule(after: timeout) { finish(.timeout) }

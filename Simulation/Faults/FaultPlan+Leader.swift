@@ -27,10 +27,14 @@ extension FaultPlan {
 extension World {
     /// Fails the run if a running member returns Unavailable although the scenario requires responses.
     ///
-    /// - Parameter start: the number of the member's process when the request was sent; nil if it served no clients.
-    func checkFailedRequest(_ status: RPCStatus, on node: SimulatedNode, start: Int?) {
+    /// - Parameters:
+    ///   - start: the number of the member's process when the request was sent; nil if it served no clients.
+    ///   - sent: the time of the request. A leader that has started since then may hold it without its receipt, so its
+    ///     outcome stays unknown (Guarantees.md, "Requests during a failover").
+    func checkFailedRequest(_ status: RPCStatus, on node: SimulatedNode, start: Int?, sent: Moment)
+    {
         guard setup.requiresResponses, !plan.isOver, let start, node.running(start) != nil,
-            status.code == .unavailable
+            status.code == .unavailable, lastLeaderStart <= sent
         else { return }
         fail(
             "no failed request",

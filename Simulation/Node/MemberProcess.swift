@@ -35,6 +35,7 @@ final class MemberProcess: MemberHost {
     unowned(unsafe) let node: SimulatedNode
     /// Distinguishes this process from earlier and later ones on the machine.
     let number: Int
+    let startTime: Moment
     let store: OpenedStore
     let member: HostedMember
     let replica: Replica
@@ -100,6 +101,7 @@ final class MemberProcess: MemberHost {
         inbox = ReplicaInbox(status: status)
         node.starts += 1
         number = node.starts
+        startTime = world.now
         world.plan.willStart(node)
         let setup = world.setup
         dataDirectory = try DataDirectory(path: Self.directoryPath, disk: node.disk)

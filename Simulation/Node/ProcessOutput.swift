@@ -123,6 +123,7 @@ final class ProcessOutput: ReplicaOutput {
         case .becameLeader(let term):
             world.note(.becameLeader, process.node.machine, term.rawValue, 0)
             world.lastElectionTime = world.now
+            world.lastLeaderStart = max(world.lastLeaderStart, process.startTime)
             world.plan.won(process.node)
         case .quotaReached(true):
             world.shortage.ofSpace = world.shortage.ofSpace ?? world.now.microseconds

@@ -66,6 +66,8 @@ public final class World {
     /// The harness's checks, which run at the end on the members' final contents.
     public var checks: [(World, [FinalContent]) -> Failure?] = []
     var lastElectionTime = Moment.zero
+    /// When the youngest process that has ever been the leader was started.
+    var lastLeaderStart = Moment.zero
     /// The times from which members may refuse requests for lack of space.
     var shortage = Shortage()
     /// The checks that can fail the run; a harness sets this before the run starts.

@@ -12,9 +12,9 @@ import Testing
 @Suite("service")
 struct ServiceTests {
     /// A cluster of three that has a leader, and of which no client asks anything.
-    private func quiet(memoryLimits: ClosedRange<UInt64>? = nil) -> World {
+    private func quiet(_ change: (inout WorldSetup) -> Void = { _ in }) -> World {
         var setup = WorldSetup(seed: 1)
-        setup.memoryLimits = memoryLimits
+        change(&setup)
         let world = World(setup: setup, keepsLines: false)
         world.bootstrap()
         world.run(until: Moment(microseconds: .seconds(10)))
@@ -68,7 +68,7 @@ struct ServiceTests {
             { $0.network.filters[Network.pathIndex($2, $1)] = [.appends] },
         ]
         for (number, fault) in faults.enumerated() {
-            let world = quiet(memoryLimits: (64 << 20)...(64 << 20))
+            let world = quiet { $0.memoryLimits = (64 << 20)...(64 << 20) }
             defer { world.release() }
             let leader = try #require(world.clients.operators.leader?.machine)
             let follower = (leader + 1) % 3
@@ -98,6 +98,29 @@ struct ServiceTests {
             #expect(strict.isOpen == isForgotten)
             #expect(other.isOpen)
             #expect(world.failure?.rule == (isForgotten ? "stream end" : nil))
+        }
+    }
+
+    @Test("failover: a running member may fail a request only if the leader has started since")
+    func failedRequests() throws {
+        for restarts in [false, true] {
+            let world = quiet { $0.requiresResponses = true }
+            defer { world.release() }
+            let leader = try #require(world.clients.operators.leader?.machine)
+            let node = world.nodes[(leader + 1) % 3]
+            let (start, sent) = (node.servingProcess, world.now)
+            if restarts {
+                world.run(until: sent.after(microseconds: .seconds(1)))
+                // The running member cannot win, because it is paused.
+                node.pausedUntil = .never
+                for other in world.nodes where other !== node {
+                    world.end(other, .killed)
+                    world.start(other)
+                }
+            }
+            world.run(until: sent.after(microseconds: .seconds(10)))
+            world.checkFailedRequest(EtcdError.stopped.status, on: node, start: start, sent: sent)
+            #expect(world.failure?.rule == (restarts ? nil : "no failed request"))
         }
     }
 
