@@ -130,9 +130,12 @@ extension World {
     ) {
         guard let request = requests.first else { return done() }
         let requestedAt = now
-        clients.run(
-            ClientGroup.prober, node.machine, request, timeout: .seconds(2) + delayMax
-        ) { [self] outcome in
+        var timeout: UInt64 = .seconds(2) + delayMax
+        // A read may queue behind a read index request that a faulty link dropped, until that is repeated.
+        if case .range = request, node.hadLinkFault {
+            timeout += .milliseconds(ReplicaLimits.readRetryMillisecondsMax)
+        }
+        clients.run(ClientGroup.prober, node.machine, request, timeout: timeout) { [self] outcome in
             guard case .answered(_, let response) = outcome else {
                 // A previously partitioned member may still cause one leader change, so retry. Do not retry a
                 // revocation: the first attempt may already have removed the lease.
