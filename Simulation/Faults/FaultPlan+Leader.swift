@@ -2,6 +2,7 @@
 // Belongs here: the fault `leader` and that check. Never here: checking the content of responses (Checkers/).
 
 @testable import Calls
+@testable import Etcd
 
 extension FaultPlan {
     /// Kills, pauses, isolates or powers off the leader, if the remaining members form a quorum.
@@ -34,8 +35,10 @@ extension World {
     func checkFailedRequest(_ status: RPCStatus, on node: SimulatedNode, start: Int?, sent: Moment)
     {
         guard setup.requiresResponses, !plan.isOver, let start, node.running(start) != nil,
-            status.code == .unavailable, lastLeaderStart <= sent
+            status.code == .unavailable
         else { return }
+        let timeouts: [EtcdError] = [.timeoutConnectionLost, .timeoutLeaderFailure]
+        if lastLeaderStart > sent, timeouts.contains(where: { $0.status == status }) { return }
         fail(
             "no failed request",
             "\(node.name) failed a request although it never stopped: \(status.message)")

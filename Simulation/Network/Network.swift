@@ -80,8 +80,8 @@ final class Network {
         if let onHeartbeat, case .heartbeat = message.body { onHeartbeat(from, to) }
         let pathIndex = Self.pathIndex(from, to)
         if blocks[pathIndex] > 0 || delays[pathIndex] > 0 || !filters[pathIndex].isEmpty {
-            process.node.hadLinkFault = true
-            world.nodes[to].hadLinkFault = true
+            process.node.lastLinkFault = world.now
+            world.nodes[to].lastLinkFault = world.now
         }
         let link = link(from, to, .log)
         guard link.isUp else { return traceUnsent(message, .lost, from, to, "no connection") }

@@ -61,8 +61,8 @@ final class SimulatedNode {
     var hasParticipated = false
     /// Whether automatic restarts are disabled.
     var isHeldDown = false
-    /// Whether a Raft message to or from this machine has ever met a blocked, clogged or filtered link.
-    var hadLinkFault = false
+    /// When a Raft message to or from this machine last met a blocked, clogged or filtered link.
+    var lastLinkFault: Moment?
 
     init(
         machine: Int, disk: SimulatedDisk, clock: NodeClock, identity: Identity,

@@ -12,14 +12,9 @@ extension World {
     static let requestTimeoutMicroseconds: UInt64 = .seconds(8)
     private static let unservedMicrosecondsMin: UInt64 = .seconds(6)
 
-    /// Whether members can report to their peers that they are healthy; older releases and slow disks prevent that.
-    private var expectsHealthyPeers: Bool {
-        !setup.isUpgraded && !setup.hasSlowDisks && setup.disk.stalls == 0
-    }
-
-    /// Whether a machine's link to the leader is cut, and no voter may be healthy enough to take the leadership.
+    /// Whether a machine's link to the leader is cut, and all disks are too slow for a transfer of leadership.
     func isStranded(_ machine: Int) -> Bool {
-        guard !expectsHealthyPeers, let leader = clients.operators.leader else { return false }
+        guard setup.hasSlowDisks, let leader = clients.operators.leader else { return false }
         return !network.isOpen(from: leader.machine, to: machine)
     }
 
@@ -27,8 +22,9 @@ extension World {
     func checkSickMembers(
         _ sick: [(node: SimulatedNode, fault: PermanentFault)], beside quorum: [Int]
     ) {
+        // Older releases give no evidence, nor do members whose own disks are slow.
         let hasEvidence =
-            expectsHealthyPeers
+            !setup.isUpgraded && !setup.hasSlowDisks && setup.disk.stalls == 0
             && quorum.allSatisfy { nodes[$0].process?.status.health == MemberHealth() }
         // An isolated member must keep its clients even after they have waited for that long.
         if sick.contains(where: { $0.fault == .cut || $0.fault == .deaf }) {

@@ -132,8 +132,9 @@ extension World {
         let requestedAt = now
         var timeout: UInt64 = .seconds(2) + delayMax
         // A read may queue behind a read index request that a faulty link dropped, until that is repeated.
-        if case .range = request, node.hadLinkFault {
-            timeout += .milliseconds(ReplicaLimits.readRetryMillisecondsMax)
+        if case .range(let read) = request, !read.serializable, let fault = node.lastLinkFault {
+            let backoff: UInt64 = .milliseconds(ReplicaLimits.readRetryMillisecondsMax)
+            timeout += fault.after(microseconds: backoff).since(now)
         }
         clients.run(ClientGroup.prober, node.machine, request, timeout: timeout) { [self] outcome in
             guard case .answered(_, let response) = outcome else {

@@ -28,8 +28,9 @@ extension World {
         // A member with a small memory limit refuses entries at times. It stalls if a slow disk keeps its memory full,
         // or if a faulty link keeps the leader from resending them. The stall lasts until the member catches up.
         let wasSlow = process.node.disk.syncMicrosecondsMax > setup.disk.syncMicroseconds
-        let mayStall = setup.memoryLimits != nil && (wasSlow || process.node.hadLinkFault)
-        if process.status.appends.isStalled, mayStall { return }
+        let catchUp = setup.network.idleTimeoutMicroseconds + delayMax
+        let wasCut = process.node.lastLinkFault.map { now.since($0) <= catchUp } ?? false
+        if process.status.appends.isStalled, setup.memoryLimits != nil, wasSlow || wasCut { return }
         let isLeaderMissing = needsLeader && process.status.raft.leader == nil
         guard process.acceptsCalls, !process.status.raft.isLearner, process.node.disk.isHealthy,
             !isLeaderMissing

@@ -58,10 +58,16 @@ struct ServiceTests {
         }
     }
 
-    @Test("stream end: a stall is a reason only after a fault of the member's disk or link")
+    @Test("stream end: a stall is a reason only after a slow disk or a recent fault of a link")
     func stalls() throws {
         let faults: [(World, _ follower: Int, _ leader: Int) -> Void] = [
             { _, _, _ in },
+            { world, follower, leader in
+                world.network.delays[Network.pathIndex(follower, leader)] = 1000
+                world.run(until: world.now.after(microseconds: .seconds(1)))
+                world.network.healAll()
+                world.run(until: world.now.after(microseconds: .seconds(10)))
+            },
             { world, follower, _ in world.nodes[follower].disk.faults.syncMicroseconds = 50_000 },
             { $0.network.block(from: $1, to: $2, resets: false) },
             { $0.network.delays[Network.pathIndex($1, $2)] = 1000 },
@@ -77,7 +83,7 @@ struct ServiceTests {
             #expect(call.isOpen)
             try #require(world.nodes[follower].process).status.appends.isStalled = true
             call.finish(EtcdError.stopped.status)
-            #expect(world.failure?.rule == (number == 0 ? "stream end" : nil))
+            #expect(world.failure?.rule == (number < 2 ? "stream end" : nil))
         }
     }
 
@@ -103,7 +109,11 @@ struct ServiceTests {
 
     @Test("failover: a running member may fail a request only if the leader has started since")
     func failedRequests() throws {
-        for restarts in [false, true] {
+        let cases: [(restarts: Bool, error: EtcdError, isAllowed: Bool)] = [
+            (false, .timeoutConnectionLost, false), (true, .timeoutConnectionLost, true),
+            (true, .noLeader, false),
+        ]
+        for (restarts, error, isAllowed) in cases {
             let world = quiet { $0.requiresResponses = true }
             defer { world.release() }
             let leader = try #require(world.clients.operators.leader?.machine)
@@ -119,8 +129,8 @@ struct ServiceTests {
                 }
             }
             world.run(until: sent.after(microseconds: .seconds(10)))
-            world.checkFailedRequest(EtcdError.stopped.status, on: node, start: start, sent: sent)
-            #expect(world.failure?.rule == (restarts ? nil : "no failed request"))
+            world.checkFailedRequest(error.status, on: node, start: start, sent: sent)
+            #expect(world.failure?.rule == (isAllowed ? nil : "no failed request"))
         }
     }
 
