@@ -80,6 +80,23 @@ def test_a_node_with_data_becomes_three_members_and_one_is_replaced(managed):
             assert key not in content and token_of(words).split("-")[1].encode() not in content, path
 
 
+def test_a_second_migration_does_not_start_the_member_of_the_first(managed):
+    host = managed.host()
+    create = ("cluster", "create", *host.own, "--yes")
+    write_to_single_node(host, "first")
+    host.run(*create)
+    host.run(*create)
+    write_to_single_node(host, "second")
+    host.refused(*create, saying=f"would not serve the keys in {host.folder}/default")
+
+    for path in (host.settings, host.pki, host.folder / "member"):
+        path.rename(managed.folder / path.name)
+    host.run(*create)
+    host.start()
+    with host.client() as client:
+        assert client.get(b"old").value == b"second"
+
+
 def test_tokens_that_are_refused(managed):
     [member], [stranger], host, late = managed.cluster(1), managed.cluster(1), managed.host(), managed.host()
     mark, secret, pin = token_of(words := member.invite()).split("-")

@@ -52,6 +52,7 @@ enum CreateCommand {
         }
         if try host.isManaged() {
             try host.checkUnchanged(flags)
+            try checkNoOtherKeys(on: host)
             if flags.isGiven("standby-of") { try StandbyCreation.checkRepeated(on: host, flags) }
         } else if isStandby {
             try StandbyCreation.run(on: host, flags)
@@ -174,6 +175,21 @@ enum CreateCommand {
         throw .refused(
             "\(host.dataDirectory) has the data of a former member: move it away, or name it with --data-dir"
         )
+    }
+
+    /// Refuses to start an existing member beside a single node's keys, such as those of a later import.
+    private static func checkNoOtherKeys(on host: ManagedHost) throws(CommandError) {
+        var (member, configuration) = try host.member()
+        let path = member.path(configuration.dataDirectory)
+        let other = "\(host.state)/default"
+        guard path == "\(host.state)/member", try StoppedStore.exists(in: path) else { return }
+        configuration.dataDirectory = other
+        configuration.walDirectory = ""
+        guard try LocalStore(of: member, configuration)?.hasKeys == true else { return }
+        throw .refused(
+            "this host is already a member, with its data in \(path), and would not serve the keys in \(other). "
+                + "For a new cluster with those keys, stop the member, and move \(host.settingsFile), "
+                + "\(host.folder.path) and \(path) away. To keep the member, move \(other) away")
     }
 
     /// Returns the CA's pin; one that exists is kept, because clients may have its certificates.
