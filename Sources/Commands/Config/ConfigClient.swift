@@ -179,8 +179,9 @@ struct ConfigClient {
         ) { error in
             guard error == .refused(EtcdError.administratorRequired.status) else { return nil }
             return
-                "this needs the administrator's certificate: run it as root on a member with a managed CA, "
-                + "with the admin folder of \"martlet init\", or with one that --martlet-administrator names"
+                "this needs the administrator's certificate: run it as root on a member with a managed CA, without "
+                + "ETCDCTL_ variables. Otherwise use the admin folder of \"martlet init\", or a certificate that "
+                + "--martlet-administrator names"
         }
         guard response.refusal.isEmpty else { throw .refused(RowText.line(response.refusal)) }
         return response
