@@ -16,9 +16,9 @@ enum HelpText {
     private static let everyday: Set = [
         "cluster create", "cluster join", "token create", "env", "config set", "config list",
         "ca status", "ca issue", "ca renew", "ca withdraw", "ca rotate", "quota set", "status",
-        "events", "top", "shell", "backup encrypt", "backup now", "backup list", "backup verify",
-        "cluster restore", "recover", "history", "diff", "undo", "import", "forward on", "promote",
-        "rollback",
+        "events", "top", "shell", "backup encrypt", "backup check", "backup now", "backup list",
+        "backup verify", "cluster restore", "recover", "history", "diff", "undo", "import",
+        "forward on", "promote", "rollback",
     ]
     private static let listTitle = "Commands (each has its own --help):"
 
