@@ -324,17 +324,15 @@ struct FaultTests {
     func checkpoint() throws {
         var tornCount = 0
         for seed: UInt64 in 1...3 {
-            let counts = try world(
+            let world = try world(
                 """
                 members 1
                 workload kv clients=4 put=100 think=2ms size=1500
                 fault checkpoint every 300ms..600ms last 10ms..100ms
-                """, seed: seed
-            ).faults.counts
-            let torn = Int(counts[FaultKind.tornWrite.rawValue])
-            tornCount += torn
-            // The other power losses come before the checkpoint has written a page.
-            #expect(counts[FaultKind.powerLoss.rawValue] >= torn)
+                """, seed: seed)
+            tornCount += Int(world.faults.counts[FaultKind.tornWrite.rawValue])
+            #expect(world.faults.counts[FaultKind.powerLoss.rawValue] > 0)
+            #expect(world.marks.counts[Mark.stoppedOnBadDisk.rawValue] == 0)
         }
         #expect(tornCount > 3)
     }
