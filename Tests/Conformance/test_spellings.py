@@ -99,7 +99,7 @@ def test_a_terminal_gets_one_screen_of_help_and_a_program_gets_every_flag(tmp_pa
         assert terminal.process.wait(30) == 0
     assert len(lines) <= 60 and max(map(len, lines)) <= 100
     listed = [match[1] for line in lines if (match := re.match(r"  (?!martlet)(\w+(?: \w+)?)  ", line))]
-    assert len(listed) == 29 and set(listed) <= set(commands())
+    assert len(listed) == 30 and set(listed) <= set(commands())
 
     whole = martlet("--help").stdout
     assert martlet("help", "commands").stdout in whole and martlet("help", "flags").stdout in whole

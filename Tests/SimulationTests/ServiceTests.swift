@@ -118,7 +118,8 @@ struct ServiceTests {
             defer { world.release() }
             let leader = try #require(world.clients.operators.leader?.machine)
             let node = world.nodes[(leader + 1) % 3]
-            let (start, sent) = (node.servingProcess, world.now)
+            let start = node.servingProcess
+            let sent = world.now
             if restarts {
                 world.run(until: sent.after(microseconds: .seconds(1)))
                 // The running member cannot win, because it is paused.
