@@ -80,16 +80,21 @@ def test_a_node_with_data_becomes_three_members_and_one_is_replaced(managed):
             assert key not in content and token_of(words).split("-")[1].encode() not in content, path
 
 
-def test_a_second_migration_does_not_start_the_member_of_the_first(managed):
+@pytest.mark.parametrize("data", ["member", "disk"])
+def test_a_second_migration_does_not_start_the_member_of_the_first(managed, data):
     host = managed.host()
     create = ("cluster", "create", *host.own, "--yes")
     write_to_single_node(host, "first")
-    host.run(*create)
+    if data == "disk":
+        (host.folder / "default").rename(host.folder / data)
+        host.run(*create, f"--data-dir={host.folder / data}")
+    else:
+        host.run(*create)
     host.run(*create)
     write_to_single_node(host, "second")
     host.refused(*create, saying=f"would not serve the keys in {host.folder}/default")
 
-    for path in (host.settings, host.pki, host.folder / "member"):
+    for path in (host.settings, host.pki, host.folder / data):
         path.rename(managed.folder / path.name)
     host.run(*create)
     host.start()

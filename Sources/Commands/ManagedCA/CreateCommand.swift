@@ -182,7 +182,8 @@ enum CreateCommand {
         var (member, configuration) = try host.member()
         let path = member.path(configuration.dataDirectory)
         let other = "\(host.state)/default"
-        guard path == "\(host.state)/member", try StoppedStore.exists(in: path) else { return }
+        guard try StoppedStore.exists(in: path), Paths.resolved(path) != Paths.resolved(other)
+        else { return }
         configuration.dataDirectory = other
         configuration.walDirectory = ""
         guard try LocalStore(of: member, configuration)?.hasKeys == true else { return }
