@@ -87,9 +87,9 @@ import Testing
         let count = rig.store.checkpointState.pageCount
         rig.disk.inject(.ioError, onNext: .read)
         #expect(try rig.store.scrub(from: 5, count: 1).corruptPages == [])
-        // Once for the run, once for its page
+        // Missing bytes read as zeros, and a page ends with random ones, so losing a single byte may change nothing.
         let file = try rig.disk.open("data/db", create: false)
-        try file.truncate(to: UInt64(count - 1) * 4096 - 1)
+        try file.truncate(to: UInt64(count - 1) * 4096 - 2048)
         let found = try rig.store.scrub(from: count - 3, count: 4)
         #expect(found.corruptPages == [count - 1, count])
     }
