@@ -133,6 +133,10 @@ def issue(world: World, names: list[str]) -> None:
 
 
 def restart_clients(world: World, names: list[str]) -> None:
+    """This also ends an instance that still runs with a withdrawn certificate of the same name."""
+    for former in world.withdrawn:
+        if former.name in names:
+            former.disconnect()
     for application in named(world, names):
         keys.restart_application(world, application)
 
