@@ -108,7 +108,7 @@ class ControlPlane(Group):
                 f"--cert={PKI}/etcd/healthcheck-client.crt", f"--key={PKI}/etcd/healthcheck-client.key",
                 "snapshot", "save", "/tmp/back.db")
             stop("etcd")
-            Path("/var/lib/etcd").rename("/var/lib/etcd.martlet")
+            Path("/var/lib/etcd").rename("/var/lib/etcd.outdated")
             flags = re.findall(r"--(?:name|initial-advertise-peer-urls|initial-cluster)=\S+", self.original)
             # etcd 3.4 has no etcdutl.
             run("etcdctl", "snapshot", "restore", "/tmp/back.db", "--data-dir=/var/lib/etcd", *flags)
