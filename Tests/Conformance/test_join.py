@@ -16,7 +16,7 @@ import pytest
 from launch.processes import Process, wait_until
 from managed_hosts import openssl
 from migration import tool
-from server import binary
+from server import Server, binary
 from terminal import Terminal
 
 pytestmark = [pytest.mark.martlet, pytest.mark.cluster, pytest.mark.netns]
@@ -100,6 +100,44 @@ def test_a_second_migration_does_not_start_the_member_of_the_first(managed, data
     host.start()
     with host.client() as client:
         assert client.get(b"old").value == b"second"
+
+
+def test_a_repeat_does_not_ignore_the_keys_that_data_dir_names(managed):
+    host = managed.host()
+    create = ("cluster", "create", *host.own, "--yes")
+    for name in ("first", "second"):
+        write_to_single_node(host, name)
+        (host.folder / "default").rename(host.folder / name)
+    for _ in range(2):
+        host.run(*create, f"--data-dir={host.folder}/first")
+    other = host.folder / "second"
+    host.refused(*create, f"--data-dir={other}", saying=f"would not serve the keys in {other}")
+
+
+@pytest.mark.parametrize("has_store", [False, True])
+def test_an_import_is_not_passed_over_for_an_empty_data_directory(managed, has_store):
+    host = managed.host()
+    root, disk = managed.folder / "root", managed.folder / "root/lib/disk"
+    for path in ("etc/default", "lib/martlet"):
+        (root / path).mkdir(parents=True)
+    (root / "etc/default/martlet").write_text("ETCD_DATA_DIR=/var/lib/disk\n")
+    if has_store:
+        Server(data_dir=disk).stop()
+    write_to_single_node(host, "imported")
+    imported = (host.folder / "default").rename(root / "lib/martlet/default")
+
+    def create():
+        """Runs with the package's paths, in a mount namespace that has no systemd."""
+        script = 'mount --bind "$0/lib" /var/lib; mount --bind "$0/etc" /etc; mount -t tmpfs none /run; exec "$@"'
+        return subprocess.run([*managed.network.launcher(host.node), "unshare", "--mount", "sh", "-euc", script, root,
+                               binary(), "cluster", "create", "--name=n1", "--yes"], capture_output=True, text=True)
+
+    done = create()
+    assert done.returncode == 1 and "would not serve those in /var/lib/martlet/default" in done.stderr, done
+    shutil.rmtree(disk, ignore_errors=True)
+    imported.rename(disk)
+    done = create()
+    assert done.returncode == 0 and "takes over the data in /var/lib/disk" in done.stdout, done
 
 
 def test_tokens_that_are_refused(managed):

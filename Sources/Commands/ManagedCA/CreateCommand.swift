@@ -52,7 +52,7 @@ enum CreateCommand {
         }
         if try host.isManaged() {
             try host.checkUnchanged(flags)
-            try checkNoOtherKeys(on: host)
+            try checkNoOtherKeys(on: host, flags)
             if flags.isGiven("standby-of") { try StandbyCreation.checkRepeated(on: host, flags) }
         } else if isStandby {
             try StandbyCreation.run(on: host, flags)
@@ -86,6 +86,8 @@ enum CreateCommand {
             guard try StoppedStore.exists(in: configuration.dataDirectory) else {
                 throw .refused("--data-dir: \(configuration.dataDirectory) has no Martlet store")
             }
+        } else {
+            try checkNotEmptyBesideKeys(on: host)
         }
         let old = node.path(configuration.dataDirectory)
         let plan = try host.plan(flags, name: configuration.name, detected: HostAddresses.reachable)
@@ -178,19 +180,47 @@ enum CreateCommand {
     }
 
     /// Refuses to start an existing member beside a single node's keys, such as those of a later import.
-    private static func checkNoOtherKeys(on host: ManagedHost) throws(CommandError) {
-        var (member, configuration) = try host.member()
+    private static func checkNoOtherKeys(on host: ManagedHost, _ flags: CommandFlags)
+        throws(CommandError)
+    {
+        let (member, configuration) = try host.member()
         let path = member.path(configuration.dataDirectory)
+        guard try StoppedStore.exists(in: path) else { return }
+        let named = flags.isGiven("data-dir") ? [InputFile.absolute(flags.text("data-dir"))] : []
+        for other in named + ["\(host.state)/default"] {
+            guard try hasUnservedKeys(other, on: host) else { continue }
+            throw .refused(
+                "this host is already a member, with its data in \(path), and would not serve the keys in \(other). "
+                    + "For a new cluster with those keys, stop the member, and move \(host.settingsFile), "
+                    + "\(host.folder.path) and \(path) away. To keep the member, move \(other) away"
+            )
+        }
+    }
+
+    /// Refuses to create an empty cluster on another disk while the package's directory has keys, as after an import.
+    private static func checkNotEmptyBesideKeys(on host: ManagedHost) throws(CommandError) {
+        let (node, configuration) = try host.member()
+        let path = node.path(configuration.dataDirectory)
         let other = "\(host.state)/default"
-        guard try StoppedStore.exists(in: path), Paths.resolved(path) != Paths.resolved(other)
+        guard try hasUnservedKeys(other, on: host),
+            try LocalStore(of: node, configuration)?.hasKeys != true
         else { return }
+        throw .refused(
+            "the data directory \(path) has no keys, and the cluster would not serve those in \(other). To use "
+                + "them, stop the node, and replace the first directory with the second. For an empty cluster, "
+                + "move \(other) away")
+    }
+
+    /// Whether a directory has keys, and is not the one that this host's settings name.
+    private static func hasUnservedKeys(_ other: String, on host: ManagedHost) throws(CommandError)
+        -> Bool
+    {
+        var (member, configuration) = try host.member()
+        guard Paths.resolved(member.path(configuration.dataDirectory)) != Paths.resolved(other)
+        else { return false }
         configuration.dataDirectory = other
         configuration.walDirectory = ""
-        guard try LocalStore(of: member, configuration)?.hasKeys == true else { return }
-        throw .refused(
-            "this host is already a member, with its data in \(path), and would not serve the keys in \(other). "
-                + "For a new cluster with those keys, stop the member, and move \(host.settingsFile), "
-                + "\(host.folder.path) and \(path) away. To keep the member, move \(other) away")
+        return try LocalStore(of: member, configuration)?.hasKeys == true
     }
 
     /// Returns the CA's pin; one that exists is kept, because clients may have its certificates.
