@@ -23,11 +23,17 @@ extension Injector {
         try await wait(atMost: journal.grace / 3) { interception == nil && interceptedCount == 0 }
     }
 
+    /// Advances the revision by two without changing the program's keys, and returns it.
+    @discardableResult
+    private func advanceRevision() async throws -> Int64 {
+        try await cluster.admin.put(Self.scratchKey)
+        return try await cluster.admin.delete(Self.scratchKey)
+    }
+
     /// Compacts the whole history, and returns the revision.
     private func compactNow() async throws -> Int64 {
         // The compacted revision itself can still be watched, so it must not change a watched key.
-        try await cluster.admin.put(Self.scratchKey)
-        let revision = try await cluster.admin.delete(Self.scratchKey)
+        let revision = try await advanceRevision()
         if !program.views.isEmpty { _ = try await history.update(from: cluster.admin) }
         try await cluster.admin.compact(to: revision)
         return revision
@@ -56,15 +62,20 @@ extension Injector {
         }
     }
 
-    /// The minimum number of revisions that a restore rolls back.
-    private static let lostRevisions = 20
+    /// The number of changes to watched keys that a restore rolls back.
+    private static let lostChanges = 20
+    /// The number of revisions that it rolls back before those, in which the program's keys do not change.
+    private static let emptyRevisions = 20
 
     func restore(_ fault: Fault) async throws {
         let bounds = try await watch(for: fault).bounds
         begin(fault, lanes: cluster.members.map { $0.index })
         try await cluster.backUp()
+        // A client may have handled only the first lost change. It cannot detect a restore after which the cluster
+        // has reached that revision again, so the changes begin above the revisions that the testbed will reuse.
+        for _ in 1...Self.emptyRevisions / 2 { try await advanceRevision() }
         var before: Int64 = 0
-        for _ in 1...Self.lostRevisions {
+        for _ in 1...Self.lostChanges {
             before = try await cluster.admin.touch(bounds, value: testKeys.firstValue).revision
         }
         _ = try await find("watch that followed the changes") {

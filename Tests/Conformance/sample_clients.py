@@ -6,6 +6,7 @@ Belongs here: the clients. Never here: which scenario finds which mistake (sampl
 """
 
 import itertools
+import math
 import os
 import sys
 import threading
@@ -38,7 +39,7 @@ def with_members(step):
         time.sleep(0.1)
 
 
-def watcher():
+def watcher(events_max=math.inf):
     known = None
 
     def step(client):
@@ -49,6 +50,7 @@ def watcher():
                                         start_revision=0 if MISTAKE == "watch-gap" else known + 1)
         stream = client.watch()
         stream.send(pb.WatchRequest(create_request=request))
+        received = itertools.count()
         for response in stream.call:
             ESTABLISHED.set()
             if response.compact_revision:
@@ -61,9 +63,15 @@ def watcher():
                 known = None
                 return
             for event in response.events:
-                known = event.kv.mod_revision
+                if next(received) < events_max:
+                    known = event.kv.mod_revision
 
     with_members(step)
+
+
+def laggard():
+    """A watcher that has handled only the first event of a stream when that stream breaks."""
+    watcher(events_max=1)
 
 
 def waiter():
@@ -210,5 +218,5 @@ def reader():
 
 
 if __name__ == "__main__":
-    clients = (watcher, waiter, registrant, holder, insister, mutex, counter, reader)
+    clients = (watcher, laggard, waiter, registrant, holder, insister, mutex, counter, reader)
     {client.__name__: client for client in clients}[sys.argv[1]]()

@@ -62,6 +62,11 @@ def test_a_client_that_moves_on_to_other_keys_is_only_suspected():
     assert (done.returncode, rules(done)) == (3, ["watch-not-resumed"]), done.stderr
 
 
+def test_a_client_that_is_behind_can_tell_a_restore():
+    done = run_sample("laggard", "restore", 1)
+    assert (done.returncode, rules(done), done.report["rules"]["future-revision"]) == (0, [], "passed"), done.stderr
+
+
 def test_a_lease_that_the_client_has_given_up_needs_no_renewal(tmp_path):
     faults = scenario(tmp_path, "fault reset after keepalive 3\nfault freeze after keepalive 6 last 300ms\n")
     done = run(faults, "--stop", sys.executable, CLIENTS, "holder")
