@@ -19,6 +19,8 @@ final class Watch {
     let created = Moment.now
     /// The first revision that the watch covers.
     let start: Int64
+    /// Whether the client chose that revision.
+    let hasStartRevision: Bool
     /// The member's revision when the watch was created.
     let headerRevision: Int64
     /// The revision up to which the watch has delivered all events.
@@ -31,7 +33,8 @@ final class Watch {
         headerRevision = revision
         bounds = request.bounds
         ignoresPuts = request.ignoresPuts
-        start = request.startRevision > 0 ? request.startRevision : revision + 1
+        hasStartRevision = request.startRevision > 0
+        start = hasStartRevision ? request.startRevision : revision + 1
         delivered = start - 1
     }
 

@@ -34,7 +34,7 @@ extension WatchChecker {
 
     /// Whether a watch starts above every revision seen since a restore, which a lagging member cannot explain.
     private func waitsForLostRevision(_ watch: Watch) -> Bool {
-        guard isAfterRestore, watch.end == nil, watch.startsInFuture else { return false }
+        guard firstLost != nil, watch.end == nil, watch.startsInFuture else { return false }
         let seen =
             reads.values.joined().map { $0.revision }
             + watches.filter { !$0.startsInFuture }.map { $0.delivered }
@@ -77,6 +77,11 @@ extension WatchChecker {
                 report(.futureRevision, [next.text, behind, unread])
             } else if let refused = all.first(where: { $0.end?.cause == .compacted }) {
                 report(.noListAfterCompaction, [refused.text, next.text, unread])
+            } else if let firstLost, next.hasStartRevision, next.start > firstLost {
+                journal.leaveUndecided(
+                    .futureRevision,
+                    "the restored cluster had reached revision \(next.start - 1) again, "
+                        + "so the program could not detect the restore")
             } else {
                 report(.watchGap, [next.text, unread])
             }

@@ -42,7 +42,8 @@ final class WatchChecker: Checker {
     /// The latest reads of each range since the last fault began.
     private(set) var reads: [KeyBounds: [(revision: Int64, client: Client, time: Moment)]] = [:]
     private(set) var changes: [Change] = []
-    private(set) var isAfterRestore = false
+    /// After a restore, the revision of the first change to a watched key that it has rolled back.
+    private(set) var firstLost: Int64?
     private var windows = WatchWindows()
     /// The ranges whose values the program needs, so that a list of only their keys does not bring it up to date.
     private var listedWithValues: Set<KeyBounds> = []
@@ -79,10 +80,10 @@ final class WatchChecker: Checker {
     }
 
     /// Forgets what the client has seen, because revision numbers are reused after a restore.
-    func revisionsRolledBack() {
+    func revisionsRolledBack(firstLost: Int64) {
         reads = [:]
         changes = []
-        isAfterRestore = true
+        self.firstLost = firstLost
         windows = WatchWindows()
         early = [:]
         for watch in watches { watch.delivered = 0 }
@@ -276,6 +277,6 @@ final class WatchChecker: Checker {
         }
         watches.removeAll { $0.end != nil }
         reads = [:]
-        isAfterRestore = false
+        firstLost = nil
     }
 }

@@ -23,7 +23,7 @@ extension Injector {
         try await wait(atMost: journal.grace / 3) { interception == nil && interceptedCount == 0 }
     }
 
-    /// Advances the revision by two without changing the program's keys, and returns it.
+    /// Creates and deletes the scratch key, and returns the new revision.
     @discardableResult
     private func advanceRevision() async throws -> Int64 {
         try await cluster.admin.put(Self.scratchKey)
@@ -64,8 +64,8 @@ extension Injector {
 
     /// The number of changes to watched keys that a restore rolls back.
     private static let lostChanges = 20
-    /// The number of revisions that it rolls back before those, in which the program's keys do not change.
-    private static let emptyRevisions = 20
+    /// The number of changes to the scratch key before those; more than the testbed makes after the restore.
+    private static let scratchChanges = 20
 
     func restore(_ fault: Fault) async throws {
         let bounds = try await watch(for: fault).bounds
@@ -73,9 +73,12 @@ extension Injector {
         try await cluster.backUp()
         // A client may have handled only the first lost change. It cannot detect a restore after which the cluster
         // has reached that revision again, so the changes begin above the revisions that the testbed will reuse.
-        for _ in 1...Self.emptyRevisions / 2 { try await advanceRevision() }
-        var before: Int64 = 0
-        for _ in 1...Self.lostChanges {
+        if !bounds.contains(Self.scratchKey) {
+            for _ in 1...Self.scratchChanges / 2 { try await advanceRevision() }
+        }
+        let first = try await cluster.admin.touch(bounds, value: testKeys.firstValue).revision
+        var before = first
+        for _ in 2...Self.lostChanges {
             before = try await cluster.admin.touch(bounds, value: testKeys.firstValue).revision
         }
         _ = try await find("watch that followed the changes") {
@@ -88,7 +91,7 @@ extension Injector {
             try await cluster.restore()
             history.invalidate()
             program.leaders.excuse()
-            program.watches.revisionsRolledBack()
+            program.watches.revisionsRolledBack(firstLost: first)
             let after = try await changeKeys(of: watches.filter { $0.bounds == bounds })
             fault.proof = "restored all members: the revision went from \(before) to \(after)"
             try await restart(cluster.members)

@@ -15,7 +15,7 @@ import time
 import grpc
 
 from auth import Auth
-from client import CHANNEL_OPTIONS, Client, prefix_end
+from client import CHANNEL_OPTIONS, Client
 from schema import pb
 
 PINGS = [("grpc.keepalive_time_ms", 6000), ("grpc.keepalive_timeout_ms", 2000), ("grpc.http2.ping_timeout_ms", 2000),
@@ -39,14 +39,14 @@ def with_members(step):
         time.sleep(0.1)
 
 
-def watcher(events_max=math.inf):
+def watcher(key=b"/config/", end=b"/config0", events_max=math.inf):
     known = None
 
     def step(client):
         nonlocal known
         if known is None:
-            known = client.prefix(b"/config/").header.revision
-        request = pb.WatchCreateRequest(key=b"/config/", range_end=prefix_end(b"/config/"),
+            known = client.range(key, range_end=end).header.revision
+        request = pb.WatchCreateRequest(key=key, range_end=end,
                                         start_revision=0 if MISTAKE == "watch-gap" else known + 1)
         stream = client.watch()
         stream.send(pb.WatchRequest(create_request=request))
@@ -56,9 +56,9 @@ def watcher(events_max=math.inf):
             if response.compact_revision:
                 known = response.compact_revision - 1 if MISTAKE == "no-list-after-compaction" else None
                 return
-            if response.created and response.header.revision < known:
+            if response.created and response.header.revision < known and MISTAKE != "watch-gap":
                 if MISTAKE == "future-revision":
-                    client.prefix(b"/config/")
+                    client.range(key, range_end=end)
                     continue
                 known = None
                 return
@@ -72,6 +72,22 @@ def watcher(events_max=math.inf):
 def laggard():
     """A watcher that has handled only the first event of a stream when that stream breaks."""
     watcher(events_max=1)
+
+
+def mirror():
+    """A laggard that watches all keys."""
+    watcher(b"\0", b"\0", events_max=1)
+
+
+def skipper():
+    """Always makes a mistake: it starts each watch after the revision of an unrelated read."""
+    def step(client):
+        start = client.range(b"/other").header.revision + 1
+        stream = client.watch()
+        stream.send(pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"/config", start_revision=start)))
+        list(stream.call)
+
+    with_members(step)
 
 
 def waiter():
@@ -218,5 +234,5 @@ def reader():
 
 
 if __name__ == "__main__":
-    clients = (watcher, laggard, waiter, registrant, holder, insister, mutex, counter, reader)
+    clients = (watcher, laggard, mirror, skipper, waiter, registrant, holder, insister, mutex, counter, reader)
     {client.__name__: client for client in clients}[sys.argv[1]]()

@@ -67,6 +67,19 @@ def test_a_client_that_is_behind_can_tell_a_restore():
     assert (done.returncode, rules(done), done.report["rules"]["future-revision"]) == (0, [], "passed"), done.stderr
 
 
+def test_a_client_that_cannot_tell_a_restore_is_not_judged():
+    done = run_sample("mirror", "restore", 1)
+    # On a busy host it may have handled no event at all, and then misses nothing.
+    outcome = (done.returncode, rules(done), done.report["rules"]["future-revision"])
+    assert outcome in [(3, [], "undecided"), (0, [], "passed")], done.stderr
+
+
+@pytest.mark.parametrize("client", ["mirror", "skipper"])
+def test_a_client_that_watches_from_now_on_after_a_restore_has_a_gap(client):
+    done = run_sample(client, "restore", 1, "watch-gap")
+    assert (done.returncode, rules(done)) == (1, ["watch-gap"]), done.stderr
+
+
 def test_a_lease_that_the_client_has_given_up_needs_no_renewal(tmp_path):
     faults = scenario(tmp_path, "fault reset after keepalive 3\nfault freeze after keepalive 6 last 300ms\n")
     done = run(faults, "--stop", sys.executable, CLIENTS, "holder")
