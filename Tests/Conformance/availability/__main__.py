@@ -31,8 +31,9 @@ from availability.verdict import ACCEPTED
 CONFORMANCE = Path(__file__).resolve().parents[1]
 ENVIRONMENT = {name: value for name, value in os.environ.items()
                if not name.startswith("ETCD") and not name.lower().endswith("_proxy")}
+CORES = len(os.sched_getaffinity(0))
 # A cell needs much of its CPU time before its fault begins, so only so many prepare at once.
-_preparing = threading.Semaphore(len(os.sched_getaffinity(0)))
+_preparing = threading.Semaphore(CORES)
 
 
 def parse() -> argparse.Namespace:
@@ -54,7 +55,9 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--seconds", type=int, default=30, help="duration of a lasting fault, 20 to 60 (default: 30)")
     parser.add_argument("--episodes", type=int, default=6,
                         help=f"duration of a recurring fault, in periods of {PERIOD_SECONDS} s (default: 6)")
-    parser.add_argument("--jobs", type=int, default=4, help="cells to run at once (default: 4)")
+    # With more cells than cores, a store's figures depend on which cells happen to run beside it.
+    parser.add_argument("--jobs", type=int, default=min(CORES, 4),
+                        help="cells to run at once (default: one for each core, at most 4)")
     parser.add_argument("--again", action="store_true", help="run cells that have a result too")
     parser.add_argument("--report", action="store_true", help="only print the kept results")
     options = parser.parse_args()
