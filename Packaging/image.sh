@@ -59,7 +59,6 @@ target=$PACKAGES/martlet-$VERSION-image-$architecture.tar
 # MARTLET_IMAGE_DEFAULTS repeats these, so that the server does not warn when a flag or a file overrides one.
 defaults=(
   ETCD_DATA_DIR=/var/lib/martlet/default
-  ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379
   ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379
   ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:2381
 )

@@ -127,8 +127,12 @@ def new_volume(machine: Machine, folder: Path) -> None:
 
 def test_the_entry_point_serves_without_an_ipv6_address(machine: Machine, tmp_path: Path):
     new_volume(machine, tmp_path / "volume")
+    put = "etcdctl", f"--endpoints={machine.host}:2379", "--command-timeout=2s", "put", "k", "v"
     with machine.running(*machine.config["Entrypoint"]):
-        done = machine.execute("etcdctl", f"--endpoints={machine.host}:2379", "put", "k", "v")
+        assert machine.execute("etcdctl", "put", "k", "v").stdout == "OK\n"
+        assert machine.execute(*put).returncode != 0
+    with machine.running("ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379", *machine.config["Entrypoint"]):
+        done = machine.execute(*put)
         assert done.stdout == "OK\n", done.stderr
 
 
