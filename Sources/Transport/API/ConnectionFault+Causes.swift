@@ -34,8 +34,11 @@ extension ConnectionFault {
         case SSL_R_WRONG_VERSION_NUMBER, SSL_R_PACKET_LENGTH_TOO_LONG,
             SSL_R_TLSV1_ALERT_NO_APPLICATION_PROTOCOL, SSL_R_TLSV1_ALERT_PROTOCOL_VERSION:
             self = .scheme
-        // Reasons from this offset on are alerts that the other side sent.
-        case SSL_AD_REASON_OFFSET..<SSL_AD_REASON_OFFSET + 256: self = .rejectedCertificate
+        // TLS 1.2 reports a missing certificate as a handshake failure.
+        case SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE...SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN,
+            SSL_R_TLSV1_ALERT_UNKNOWN_CA, SSL_R_TLSV1_ALERT_ACCESS_DENIED,
+            SSL_R_TLSV1_ALERT_DECRYPT_ERROR, SSL_R_TLSV13_ALERT_CERTIFICATE_REQUIRED:
+            self = .rejectedCertificate
         default: self = .other
         }
     }
