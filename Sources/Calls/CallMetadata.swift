@@ -46,12 +46,19 @@ public struct PeerInfo: Sendable {
     public var address: String
     /// The common name of the verified client certificate.
     public var certificateCommonName: String?
+    /// Whether there is such a certificate, with or without a common name.
+    package var hasCertificate = false
     /// Whether that certificate is from a CA that is trusted only for the names of users.
     package var isGuest = false
+    /// Nil unless the member manages a CA.
+    package var managedRights: ConnectionRights?
     /// Whether the connection is TLS.
     public var isTLS: Bool
     /// The connection's pending requests; all copies of this value share the counters.
     public let load = ConnectionLoad()
+
+    /// What the connection's certificate allows at present.
+    package var rights: Rights { managedRights?.current ?? .operator }
 
     /// Describes a peer.
     public init(address: String, certificateCommonName: String? = nil, isTLS: Bool = false) {

@@ -62,7 +62,7 @@ public struct PeerHistory: Equatable, Sendable {
 /// The handshake message of a connecting member.
 public struct PeerHello: Equatable, Sendable {
     /// The versions of the protocol that this release speaks; the newest is 3 in 0.3.0, and 5 in 0.5.0.
-    public static let versions: ClosedRange<UInt16> = 3...10
+    public static let versions: ClosedRange<UInt16> = 3...11
 
     /// The oldest protocol version that the sender supports.
     public var oldestVersion: UInt16

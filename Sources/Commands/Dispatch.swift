@@ -15,6 +15,7 @@ internal import Settings
 package func runMartlet(
     runServer: (any SettingsSource, _ warnings: [String], _ isCalledEtcd: Bool) -> Never
 ) -> Never {
+    ProcessArguments.hide(from: "\(JoinToken.mark)-")
     let program = ProcessArguments.program
     var arguments = Array(ProcessArguments.all.dropFirst())
     let isK8sDqlite = K8sDqliteSettings.isRequested(by: program, arguments)

@@ -21,6 +21,17 @@ package struct CAReport: FieldMessage {
     package var isPrepared = false
     /// Chosen at random at each start, which tells a member from its clone.
     package var instance: UInt64 = 0
+    /// False for a release before `ClusterVersion.listsKeys`, which reports none of the following.
+    package var canListKeys = false
+    package var listing = CARecord.Listing.unused
+    /// How many keys that the record does not list are connected, or recently were.
+    package var unknownKeyCount: Int64 = 0
+    /// The first digits of the keys that are withdrawn and still work, without a deadline.
+    package var unboundedKeys: [String] = []
+    /// Whether etcd's CA is trusted, although nobody has said which of its certificates are revoked.
+    package var lacksRevocations = false
+    /// Those of `exposedTo` whose keys are still admitted, so that they can return after a recovery.
+    package var absentHosts: [String] = []
 
     package static var empty: Self { Self() }
 
@@ -35,6 +46,12 @@ package struct CAReport: FieldMessage {
         try fields.field(7, &refusesKeys)
         try fields.field(8, &isPrepared)
         try fields.field(9, &instance)
+        try fields.field(10, &canListKeys)
+        try fields.field(11, &listing)
+        try fields.field(12, &unknownKeyCount)
+        try fields.field(13, &unboundedKeys)
+        try fields.field(14, &lacksRevocations)
+        try fields.field(15, &absentHosts)
     }
 }
 
@@ -66,5 +83,48 @@ package struct OrphanedClient: FieldMessage {
     {
         try fields.field(1, &name)
         try fields.field(2, &host)
+    }
+}
+
+/// A key that is connected to a member from some host, or recently was.
+package struct SeenClient: FieldMessage, Hashable {
+    package var name = ""
+    package var host = ""
+    /// Empty without a managed CA.
+    package var pin = ""
+    /// The `keyDigest` and the common name of its CA.
+    package var issuer = ""
+    package var issuerName = ""
+    package var isConnected = false
+    /// Whether the managed CA has signed it, but its record does not list it.
+    package var isUnknown = false
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &name)
+        try fields.field(2, &host)
+        try fields.field(3, &pin)
+        try fields.field(4, &issuer)
+        try fields.field(5, &issuerName)
+        try fields.field(6, &isConnected)
+        try fields.field(7, &isUnknown)
+    }
+}
+
+package struct SeenClients: FieldMessage {
+    package var clients: [SeenClient] = []
+    /// Whether there are more than `countMax`.
+    package var isPartial = false
+
+    package static let countMax = 2000
+
+    package static var empty: Self { Self() }
+
+    package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
+    {
+        try fields.field(1, &clients)
+        try fields.field(2, &isPartial)
     }
 }

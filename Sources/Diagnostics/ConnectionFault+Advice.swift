@@ -38,22 +38,24 @@ extension ConnectionFault {
     }
 
     /// Advice for when other members cannot connect to a member that is known to be running.
-    func advice(forRunningPeer member: Survey.Member) -> String {
-        guard [.refused, .timedOut, .other].contains(self) else { return advice(forPeer: member) }
+    func advice(forRunningPeer member: Survey.Member, in survey: Survey) -> String {
+        guard [.refused, .timedOut, .other].contains(self) else {
+            return advice(forPeer: member, in: survey)
+        }
         return
             "Check routes and firewalls (\"nft list ruleset\") on both hosts: the peer port must accept new "
             + "connections in both directions. Compare DNS and --listen-peer-urls with \"etcdctl member list\"."
     }
 
     /// Advice for when other members cannot connect to a member.
-    func advice(forPeer member: Survey.Member) -> String {
+    func advice(forPeer member: Survey.Member, in survey: Survey) -> String {
         let name = member.name
         let host = member.row.peerURLs.first.flatMap(EndpointURL.init(valid:))?.host ?? name
         return switch self {
         case .stalled:
             "Test the path MTU with \"ping -M do -s 1472 \(host.shellWord)\" on the other host. Lower the MTU of both "
                 + "hosts to that of the path, or allow ICMP. If large packets arrive, look for CPU overload."
-        case .awaitingQuorum, .clock: adviceForClient
+        case .awaitingQuorum, .clock: adviceForClient(in: survey)
         case .refused:
             "\(member.supervisor.start(name)) To learn why it stopped, read \(member.supervisor.log(of: name)), "
                 + "and run \"martlet check\" there. If it is running, compare --listen-peer-urls with its peer URL in "
@@ -66,9 +68,11 @@ extension ConnectionFault {
                 + "\(member.row.id.idText) --peer-urls=URL\"."
         case .untrustedCertificate, .certificateHost, .rejectedCertificate:
             "Run \"martlet check\" on both hosts. Each needs a valid certificate for its own address, from the CA "
-                + "that the other trusts. With the output of \"martlet init\", \"martlet cert renew\" issues one, and "
-                + "during a rotation every CA file needs both CAs. With a managed CA, a host that has missed a "
-                + "rotation must join again. "
+                + "that the other trusts. "
+                + (survey.isManaged
+                    ? "A host that has missed a rotation needs a new token: see \"Join again\" in ManagedCA.md. "
+                    : "With the output of \"martlet init\", \"martlet cert renew\" issues one, and during a rotation "
+                        + "every CA file needs both CAs. ")
                 + "If the certificate is another member's, also check that DNS leads to the right host."
         case .scheme:
             "Check with \"ss -ltnp\" that no other program has the peer port of \(name), and that its "
@@ -86,7 +90,7 @@ extension ConnectionFault {
     }
 
     /// What to do if this command cannot use a client URL.
-    var adviceForClient: String {
+    func adviceForClient(in survey: Survey) -> String {
         switch self {
         case .refused:
             "Check --endpoints. On that host, read \(Supervisor.anyLog) and run \"martlet check\". A member "
@@ -102,7 +106,7 @@ extension ConnectionFault {
             "Check the host name in --endpoints or --advertise-client-urls."
         case .untrustedCertificate, .certificateHost, .rejectedCertificate:
             "Pass the cluster's CA and a valid client certificate (--cacert, --cert, --key), and run \"martlet check\" "
-                + "on the member. " + Survey.anyRenewal
+                + "on the member. " + survey.renewal
         case .scheme:
             "Use a client URL, usually port 2379, with the right scheme: http or https. If the URL is right, the "
                 + "member may have too many connections: its log then says \"refused a connection\"."
@@ -111,7 +115,10 @@ extension ConnectionFault {
         case .login: "Pass --user with a valid name and password."
         case .starting:
             "These members wait for a cluster, and \(Supervisor.anyLog) shows what is missing. Start the other "
-                + "members. For a new cluster from \"martlet init\", run \"martlet bootstrap\" on one of them."
+                + "members."
+                + (survey.isManaged
+                    ? ""
+                    : " For a new cluster from \"martlet init\", run \"martlet bootstrap\" on one of them.")
         case .wrongMember, .rejected:
             "Compare --endpoints and --advertise-client-urls with \"etcdctl member list\"."
         }

@@ -38,6 +38,9 @@ package struct Finding {
         case caExposed = "ca-exposed"
         case caRotation = "ca-rotation"
         case caMember = "ca-member"
+        case caKeys = "ca-keys"
+        case caWithdrawn = "ca-withdrawn"
+        case etcdCA = "etcd-ca"
         case quota
         case prefixQuota = "prefix-quota"
         case noCompaction = "no-compaction"
@@ -55,6 +58,7 @@ package struct Finding {
         case standbyLag = "standby-lag"
         case standbyStopped = "standby-stopped"
         case standbyFlags = "standby-flags"
+        case standbyClosed = "standby-closed"
         case forwarding
         case sourceAlarm = "source-alarm"
         case sourceQuota = "source-quota"

@@ -118,6 +118,10 @@ package struct MemberReport: FieldMessage {
     package var ca: CAReport?
     package var expiringClients: [ExpiringClient] = []
     package var orphanedClients: [OrphanedClient] = []
+    /// Nil unless a caller that may see them has asked this member for them.
+    package var seenClients: SeenClients?
+    /// Whether a login as root would show more.
+    package var hidesNames = false
     /// This and `events` are nil if the member's release does not report them.
     package var config: ConfigReport?
     package var events: EventLog?
@@ -229,6 +233,8 @@ package struct MemberReport: FieldMessage {
         try fields.field(59, &outgoingVoters)
         try fields.field(60, &orphanedClients)
         try fields.field(61, &backupRequests)
+        try fields.field(62, &seenClients)
+        try fields.field(63, &hidesNames)
     }
 }
 

@@ -23,7 +23,7 @@ extension Survey {
                 Finding(
                     .clientURL, impact: .risk, summary: "An endpoint cannot be used.",
                     evidence: [$0.description],
-                    fix: $0.fault.adviceForClient)
+                    fix: $0.fault.adviceForClient(in: self))
             }
     }
 
@@ -35,7 +35,7 @@ extension Survey {
         return Finding(
             .unreachable, impact: .critical, summary: "No member could be asked.",
             evidence: strayFailures.prefix(fault == .localFile ? 1 : .max).map(\.description),
-            fix: fault.adviceForClient)
+            fix: fault.adviceForClient(in: self))
     }
 
     // MARK: the cluster
@@ -200,7 +200,8 @@ extension Survey {
             summary:
                 "\(member.name) \(fault.isListening ? "cannot take part" : "is down or unreachable"): \(label).",
             evidence: evidence + voteOutlook(of: member),
-            fix: (hasSuccessor && tolerance >= 0 ? removal : "") + fault.advice(forPeer: member))
+            fix: (hasSuccessor && tolerance >= 0 ? removal : "")
+                + fault.advice(forPeer: member, in: self))
     }
 
     /// - Parameter isExplained: whether a broken link is reported, which explains a member without a leader.
@@ -247,7 +248,7 @@ extension Survey {
             summary: "\(member.name) is running, but its client URL cannot be used from here.",
             evidence: [failure.description],
             fix: fault.isCertificate || [.login, .clock].contains(fault)
-                ? fault.adviceForClient
+                ? fault.adviceForClient(in: self)
                 : "Compare its --advertise-client-urls with its --listen-client-urls, and check firewalls. A member "
                     + "that is catching up opens its client port when it is done.")
     }

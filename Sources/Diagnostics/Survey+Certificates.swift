@@ -34,12 +34,13 @@ extension Survey {
             fix: remedy + " Then restart the client.")
     }
 
-    private var renewal: String {
+    var renewal: String {
         guard !reporting.isEmpty else { return Self.anyRenewal }
         guard isManaged else { return Self.manualRenewal }
         return
             "Members renew their own certificates, unless another finding says why they cannot. For an "
-            + "application, run \"martlet ca renew DIR\" with its folder."
+            + "application, run \"martlet ca renew DIR\" with its folder; one that is locked out or has expired "
+            + "needs \"martlet ca issue NAME --out DIR\" on a member."
     }
 
     private var expiringClients: Finding? {
@@ -74,10 +75,14 @@ extension Survey {
     }
 
     /// For a cluster whose kind of CA is unknown.
-    static let anyRenewal =
+    private static let anyRenewal =
         "With a managed CA, run \"martlet ca renew DIR\" with the client's folder; an expired certificate needs "
         + "\"martlet ca withdraw NAME\" and \"martlet ca issue NAME --out DIR\" on a member. With the output of "
         + "\"martlet init\", run \"martlet cert renew --dir DIR\"."
+
+    private static let sourceRenewal =
+        "Get new files from the source's CA, and give them to the standby: see \"Change the source or its login\" in "
+        + "Standby.md."
 
     private static let manualRenewal =
         "Run \"martlet cert renew --dir DIR\" on the output of \"martlet init\", or issue certificates with your own "
@@ -127,7 +132,11 @@ extension Survey {
                 !report.certificates[..<index].contains { $0.file == certificate.file }
             }.compactMap { _, certificate in
                 certificate.expiryText(now: report.time / 1000).map {
-                    (text: "\(name): \($0)", isValid: certificate.isValid(at: report.time / 1000))
+                    (
+                        text: "\(name): \($0)",
+                        isValid: certificate.isValid(at: report.time / 1000),
+                        isOfSource: certificate.use.hasPrefix("source-")
+                    )
                 }
             }
         }
@@ -138,7 +147,8 @@ extension Survey {
             summary: isValid
                 ? "Certificates expire soon."
                 : "Certificates have expired or are not valid yet, so new connections fail.",
-            evidence: due.map(\.text), fix: renewal)
+            evidence: due.map(\.text),
+            fix: due.allSatisfy(\.isOfSource) ? Self.sourceRenewal : renewal)
     }
 }
 

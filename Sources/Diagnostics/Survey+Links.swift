@@ -84,7 +84,7 @@ extension Survey {
                 .peerRejected, impact: .degradation,
                 summary:
                     "\(refused.from) reaches \(refused.to.name), but cannot use the connection: \(fault.label).",
-                evidence: evidence, fix: fault.advice(forRunningPeer: refused.to))
+                evidence: evidence, fix: fault.advice(forRunningPeer: refused.to, in: self))
         }
         var summary =
             "Partition: \(one.name) and \(other.name) are running, but cannot reach each other."
@@ -109,6 +109,6 @@ extension Survey {
         let cause = stalled ?? first
         return Finding(
             .partition, impact: .degradation, summary: summary, evidence: evidence,
-            fix: cause.fault.advice(forRunningPeer: cause.to))
+            fix: cause.fault.advice(forRunningPeer: cause.to, in: self))
     }
 }

@@ -158,11 +158,13 @@ extension Survey {
         guard !evidence.isEmpty else { return nil }
         return Finding(
             .mixedSettings, impact: .risk,
-            summary: "Settings differ, so the cluster's behavior depends on which member leads.",
+            summary:
+                "Settings differ, so the cluster's behavior depends on which member leads or serves.",
             evidence: evidence,
             fix:
-                "Set the quota, the history retention and the backups once, with \"martlet config set\". Give all "
-                + "members the same other flags and key file, and restart one at a time."
+                "Set the quota, the history retention, the audit log and the backups once, with "
+                + "\"martlet config set\". Give all members the same other flags and key file, and restart one at "
+                + "a time."
         )
     }
 

@@ -84,9 +84,36 @@ extension Survey {
 
     var standbyFindings: [Finding] {
         [
-            standbyPromoted ?? standbyPhase, standbyFlags, relayFinding, sourceFinding,
+            standbyPromoted ?? standbyPhase, standbyClosed, standbyFlags, relayFinding,
+            sourceFinding,
             rollbackFinding,
         ].compactMap { $0 }
+    }
+
+    private var standbyClosed: Finding? {
+        guard let record = standby?.report.record, record.phase.hasSourceData else { return nil }
+        if record.sourceNeedsLogin {
+            return Finding(
+                .standbyClosed, impact: .critical,
+                summary:
+                    "The standby refuses its clients, because its source has enabled authentication.",
+                evidence: ["Without a login there, it cannot copy the source's users."],
+                fix:
+                    "Give it a user of the source with the role root: see \"Change the source or its login\" in "
+                    + "Standby.md.")
+        }
+        let open = reporting.filter {
+            $0.report.standby?.relay?.verifiesCertificates == false
+        }
+        guard record.sourceNeedsCertificate, !open.isEmpty else { return nil }
+        return Finding(
+            .standbyClosed, impact: .degradation,
+            summary:
+                "The standby serves keys only to clients with a certificate, as its source does.",
+            evidence: open.map { "\($0.name) does not ask its clients for one." },
+            fix:
+                "To read from it, create it again with \"martlet cluster create --standby-of\". Its backups and its "
+                + "promotion do not need that.")
     }
 
     private var standbyPromoted: Finding? {

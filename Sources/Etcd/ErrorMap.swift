@@ -49,7 +49,11 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
         "etcdserver: can only promote a learner member which is in sync with leader"
     case tooManyLearners = "etcdserver: too many learner members in cluster"
     case unhealthy = "etcdserver: unhealthy cluster"
-    /// This and the next error occur only with a managed CA.
+    /// This and the next three errors occur only with a managed CA.
+    case snapshotsGrantRequired =
+        "etcdserver: permission denied: this needs a certificate from \"martlet ca issue --grant=snapshots\""
+    case operatorGrantRequired =
+        "etcdserver: permission denied: this needs the administrator's certificate, or one with --grant=operator"
     case administratorRequired =
         "etcdserver: permission denied: this needs the administrator's certificate"
     case hostNotAdmitted =
@@ -129,6 +133,10 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     /// The cluster is a standby or was demoted; `StandbyRecord.refusal` appends which.
     case readOnly = "etcdserver: the cluster is read-only"
     case standbyIncomplete = "etcdserver: this standby has not finished copying its source"
+    case sourceNeedsCertificate =
+        "etcdserver: permission denied: the source of this standby requires a client certificate"
+    case sourceNeedsLogin =
+        "etcdserver: permission denied: the source of this standby requires a login, and its users are not copied"
     case rollbackInProgress = "etcdserver: users and roles cannot change during a rollback"
     case sourceAlarm = "etcdserver: this alarm is the source's: disarm it there"
     case leaseTooLarge =
@@ -158,7 +166,8 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
             .deadlineExceeded
         case .leaseNotFound, .memberNotFound, .unknownHealthService:
             .notFound
-        case .permissionDenied, .administratorRequired, .hostNotAdmitted:
+        case .permissionDenied, .snapshotsGrantRequired, .operatorGrantRequired,
+            .administratorRequired, .hostNotAdmitted, .sourceNeedsCertificate, .sourceNeedsLogin:
             .permissionDenied
         case .noSpace, .responseTooLarge, .responseDropped:
             .resourceExhausted

@@ -3,7 +3,7 @@
 
 package enum Product {
     /// Martlet's version; the minor number is at least the newest peer protocol version.
-    package static let version = "0.12.0"
+    package static let version = "0.13.0"
     /// The etcd version reported to clients, which use it for feature detection.
     package static let etcdVersion = "3.6.14"
     /// The cluster version that corresponds to `etcdVersion`.

@@ -23,6 +23,17 @@ package enum ProcessArguments {
     /// `argv[0]`; empty if the parent process passed none.
     package static var program: String { all.first ?? "" }
 
+    /// Overwrites each argument from `marker` on, so that the process list no longer shows it; `all` keeps it.
+    package static func hide(from marker: String) {
+        guard !all.isEmpty, var next = process_arguments() else { return }
+        while let argument = next.pointee {
+            if let found = strstr(argument, marker) {
+                memset(found, Int32(UInt8(ascii: "x")), strlen(found))
+            }
+            next += 1
+        }
+    }
+
     package static var environment: [String: String] {
         var result: [String: String] = [:]
         var next = environ

@@ -37,6 +37,8 @@ package final class SourceFollower {
     private var disconnected: Tick? = Tick(milliseconds: 0)
     private var userChecks = Schedule(milliseconds: 10_000, pauseFactor: 0)
     private var rollback: Rollback?
+    /// Finds out whether the source has become unreachable because it now requires a client certificate.
+    private var anonymousTrial: (() -> AnonymousTrial)?
 
     /// - Parameter term: a term in which this member leads and has applied an entry.
     package init(
@@ -59,6 +61,12 @@ package final class SourceFollower {
         do throws(StandbyFailure) {
             try store.reload()
             task = store.task?.number
+            if let result = anonymousTrial?(), result != .pending {
+                anonymousTrial = nil
+                if result == .refused, session == nil {
+                    try store.apply(.sourceNeedsCertificate(true))
+                }
+            }
             if session == nil, [.copying, .following].contains(store.record.phase) {
                 try succession.step(
                     endpointCount: endpoints.count,
@@ -159,6 +167,7 @@ package final class SourceFollower {
             if store.record.phase == .demoted { try requireSuccessor(source) }
         }
         try succession.noteSuccess()
+        try source.checkCertificateDemand()
         session = try SessionStart(store: store, comparison: comparison).run(source, at: header)
         checkedRevision = 0
         store.progress.isReplaced = false
@@ -230,6 +239,7 @@ package final class SourceFollower {
         {
             reason += " (if the source requires a client certificate, set --martlet-standby-cert)"
         }
+        anonymousTrial = anonymousTrial ?? store.trial(after: failure, at: endpoints.current)
         let contact = store.status.relay.condition.contact
         // A contact with the member that has just failed may be out of date; one with another member is tried once.
         let isElsewhere = contact?.endpoint != endpoints.current && succession.hasReachedSource
@@ -250,6 +260,7 @@ package final class SourceFollower {
         if store.record.phase.isReadOnly { store.progress.failure = reason }
         taskFailures = (task, task == taskFailures.task ? taskFailures.count + 1 : 1)
         do throws(StandbyFailure) {
+            try store.noteLoginDemand(in: failure)
             if case .diverged = failure {
                 if store.record.phase == .following {
                     try store.apply(

@@ -76,6 +76,8 @@ package protocol StandbyHost: AnyObject {
     func connect(to endpoint: EndpointURL, windowBytes: Int32) -> any SourceConnection
     /// Starts to read the quota in the metrics of a member of the source; the function returns the result so far.
     func readQuota(at endpoint: EndpointURL) -> () -> SourceQuota
+    /// Starts to try a member of the source without a certificate; the function returns the result so far.
+    func tryWithoutCertificate(at endpoint: EndpointURL) -> () -> AnonymousTrial
     /// Asks for a backup of the present state, which has `revision`; called repeatedly until there is one.
     func backUp(revision: Int64) -> BackupState
     /// Passes a request to the replica, without waiting for the outcome.
@@ -89,6 +91,13 @@ package protocol StandbyHost: AnyObject {
 package enum SourceQuota: Equatable, Sendable {
     case pending, unknown
     case bytes(Int64)
+}
+
+/// What a source does with a client that has no certificate.
+package enum AnonymousTrial: Sendable {
+    case pending, admitted, refused
+    /// The member could not be reached, which proves nothing.
+    case unknown
 }
 
 /// Whether a standby's state is in a backup, which stays once the standby has left its timeline.

@@ -36,12 +36,14 @@ final class UserMirror {
         let second = store.host.second
         // Members relay only while the users are known to be current.
         let recordsCheck = store.record.relays
+        let confirms = confirms || store.record.sourceNeedsLogin
         let isChanged = try hasChanged()
         if isChanged ?? confirms {
             try store.apply(.users(try users(), second: second))
         } else if confirms || recordsCheck && isChanged != nil {
             try store.apply(.users(nil, second: second))
         }
+        if store.record.sourceNeedsLogin { try store.apply(.sourceNeedsLogin(false)) }
         schedule.ran(for: store.host.now.since(start), until: store.host.now)
         lastCheck = start
     }

@@ -47,10 +47,10 @@ def etcdctl(host: ManagedHost, *words: str) -> str:
 
 
 class ManagedHost:
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: Site, release: Path) -> None:
         self.site, self.node = site, site.network.add()
         self.name, self.address = f"n{self.node + 1}", site.network.host(self.node)
-        self.folder, self.port = site.folder / self.name, 2379
+        self.folder, self.port, self.release = site.folder / self.name, 2379, release
         self.pki, self.settings = self.folder / "pki", self.folder / "martlet.env"
         self.clock = site.folder / f"{self.name}.clock"
         self.environment = clean_environment() | {"LD_PRELOAD": str(site.library), "WRONG_CLOCK": str(self.clock)}
@@ -59,7 +59,7 @@ class ManagedHost:
     def line(self, *words: object) -> list[str]:
         """Runs martlet on this host, with the member's variables if it has any."""
         script = 'cd "$1" 2>/dev/null && [ -e martlet.env ] && { set -a; . ./martlet.env; }; shift; exec "$@"'
-        return [*self.site.network.launcher(self.node), "sh", "-c", script, "sh", str(self.folder), str(binary()),
+        return [*self.site.network.launcher(self.node), "sh", "-c", script, "sh", str(self.folder), str(self.release),
                 *map(str, words)]
 
     def run(self, *words: object, status: int | None = 0, stdin: str = "",
@@ -124,9 +124,10 @@ class Site:
     def __init__(self, folder: Path) -> None:
         self.folder, self.network, self.library = folder, Network(), shim("wrong_clock", folder)
         self.hosts: list[ManagedHost] = []
+        self.release = binary()  # of the hosts that are added from now on
 
     def host(self) -> ManagedHost:
-        self.hosts.append(ManagedHost(self))
+        self.hosts.append(ManagedHost(self, self.release))
         return self.hosts[-1]
 
     def cluster(self, size: int) -> list[ManagedHost]:

@@ -126,7 +126,7 @@ def test_a_bucket_is_set_only_if_every_member_can_write_to_it(managed):
     first, second, third = hosts = managed.cluster(3)
     words = ["config", "set", f"backup-s3={PLACE}", "backup-continuous=true", "backup-rpo=1s", "--send-credentials"]
     with bucket_for(managed) as bucket:
-        first.run("ca", "issue", "shop", f"--out={managed.folder}/shop")
+        first.run("ca", "issue", "shop", f"--out={managed.folder}/shop", "--grant=snapshots")
         shop = [f"--cert={managed.folder}/shop/client.pem", f"--key={managed.folder}/shop/client.key"]
         first.refused("config", "list", *shop, saying="administrator's certificate")
         first.refused(*words, variables=access(bucket) | {"AWS_SECRET_ACCESS_KEY": "wrong"}, saying="n3: ")

@@ -230,7 +230,7 @@ def test_it_is_no_open_door_to_a_source_with_certificates(stack, follow, tmp_pat
         files.ca, files.client_key, files.client_cert)))
     stack.enter_context(Client(closed.endpoint, credentials=credentials)).put(b"/a")
     closed.stop()
-    assert "requires none" in error_of(lambda: restart(stack, standby).put(b"/a"))
+    assert "requires a client certificate" in error_of(lambda: restart(stack, standby).put(b"/a"))
     finding("forwarding", at(standby), saying="requires none")
 
 

@@ -69,7 +69,7 @@ def test_a_node_with_data_becomes_three_members_and_one_is_replaced(managed):
     # The removed host still has a certificate, and the CA's key.
     shutil.rmtree(first.folder / "member")
     first.member.start()
-    wait_until(lambda: first.member.says("martlet join"), "the removed host is refused")
+    wait_until(lambda: first.member.says("this host was removed"), "the removed host is refused")
     assert names(fourth) == ["n2", "n3", "n4"]
 
     key = "".join((second.pki / "ca.key").read_text().splitlines()[1:2]).encode()
@@ -254,5 +254,7 @@ def test_a_terminal_is_shown_the_current_spelling_of_join(managed):
     with Terminal(*words, program=program) as terminal:
         terminal.expect("    martlet ")
         words = terminal.expect("\n").split()
-    assert words[:2] == ["cluster", "join"]
-    managed.host().join(words)
+    assert words[:2] == ["cluster", "join"] and words[-1].startswith("<<<")
+    joiner = managed.host()
+    joiner.run(*words[:-1], *joiner.own, stdin=words[-1].removeprefix("<<<") + "\n")
+    joiner.start()

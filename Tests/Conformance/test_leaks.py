@@ -79,9 +79,9 @@ def test_a_locked_out_key_loses_its_connections_and_never_returns(managed):
     member.run("snapshot", "save", snapshot := managed.folder / "snapshot")
     shop, bank = issue(member, "shop", "shop"), issue(member, "bank", "bank")
     with closing(Watcher(member, shop)) as leaked, closing(Watcher(member, bank)) as bystander:
-        member.run("ca", "withdraw", "shop")
+        member.run("ca", "withdraw", "shop", "--overlap=1h")
         assert leaked.is_open()
-        member.run("ca", "withdraw", "shop", "--now")
+        member.run("ca", "withdraw", "shop")
         assert not leaked.is_open() and bystander.is_open()
     assert not writes(member, application(shop))
     restore_alone(member, snapshot)
@@ -99,7 +99,7 @@ def test_a_member_that_is_down_is_named_and_its_older_record_takes_no_lock_out_b
     third.member.stop()
     said = first.run("ca", "withdraw", "shop", "--now", status=1).stderr
     [key] = [each["key"] for each in first.document("ca", "status")["certificates"] if each["name"] == "shop"]
-    assert "have not confirmed it: n3 (it does not respond)" in said and f"withdraw {key[:8]} --now" in said
+    assert "have not confirmed it: n3 (it does not respond)" in said and f'withdraw {key[:8]}"' in said
     assert not writes(first, application(shop))
     for host in hosts:
         host.member.kill()
@@ -115,7 +115,7 @@ def test_a_member_that_is_down_is_named_and_its_older_record_takes_no_lock_out_b
 def test_a_former_key_works_beside_its_successor_only_without_users(managed):
     [member] = managed.cluster(1)
     former = issue(member, "shop", "former")
-    member.run("ca", "withdraw", "shop")
+    member.run("ca", "withdraw", "shop", "--overlap=1h")
     successor = issue(member, "shop", "successor")
     assert writes(member, application(former))
     for name in "root", "shop":
@@ -152,6 +152,7 @@ def test_a_rotation_retires_a_copied_disk_and_names_the_clients_that_it_leaves_b
     first, second, third = hosts = managed.cluster(3)
     shop = issue(first, "shop", "shop")
     copies = [shutil.copytree(host.pki, managed.folder / f"copy-{host.name}") for host in hosts]
+    intruder = Watcher(first, copies[0], "admin")
     # No key changes while a member is down, and a kill loses none that is prepared.
     third.member.stop()
     wait_until(lambda: "waits for n3:" in first.run("ca", "rotate", "--wait=1s", status=1).stderr, "the first step")
@@ -162,10 +163,11 @@ def test_a_rotation_retires_a_copied_disk_and_names_the_clients_that_it_leaves_b
     second.start()
     first.refused("ca", "rotate", "--clients-updated", saying="has only begun")
     assert "ca-rotation" in first.findings()
-    with closing(Watcher(second, shop)) as unreloaded, closing(Watcher(third, copies[0], "admin")) as intruder:
+    with closing(Watcher(second, shop)) as unreloaded, closing(intruder):
         first.run("ca", "rotate")
         martlet("ca", "renew", shop)
-        assert "certificates of the old CA: shop at" in first.run("ca", "rotate", "--clients-updated").stdout
+        first.refused("ca", "rotate", "--clients-updated", saying="  shop at")
+        assert "certificates of the old CA: shop at" in first.run("ca", "rotate", "--clients-updated", "-y").stdout
         assert unreloaded.is_open() and not intruder.is_open()
         assert "shop at" in first.findings()["client-ca"]
     wait_until(lambda: "client-ca" not in first.findings(), "the finding ends with the connection")

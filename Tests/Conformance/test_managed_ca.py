@@ -116,10 +116,10 @@ def test_an_application_gets_only_what_it_was_given(managed):
     before = (till / "client.pem").read_bytes()
     martlet("ca", "renew", till)
     assert (renewed := (till / "client.pem").read_bytes()) != before
-    member.run("ca", "withdraw", "till")
+    member.run("ca", "withdraw", "till", "--overlap=1h")
     assert "withdrawn" in martlet("ca", "renew", till, status=1).stderr
     # The withdrawn key gains nothing when its name is issued again.
-    member.refused("ca", "issue", "till", f"--out={managed.folder}/successor", saying="withdraw till --now")
+    member.refused("ca", "issue", "till", f"--out={managed.folder}/successor", saying='withdraw till"')
     member.run("ca", "withdraw", "till", "--now")
     member.run("ca", "issue", "till", f"--out={managed.folder}/successor")
     assert "revoked" in martlet("ca", "renew", till, status=1).stderr
@@ -142,7 +142,7 @@ def test_a_rotation_under_load_needs_no_copied_file(managed):
         second.refused("ca", "rotate", "--clients-updated", saying="would be locked out: shop")
         assert "ca-rotation" in second.findings()
         martlet("ca", "renew", shop)
-        assert "complete" in third.run("ca", "rotate", "--clients-updated").stdout
+        assert "complete" in third.run("ca", "rotate", "--clients-updated", "--yes").stdout
     former = credentials(first.pki / "ca.pem", old / "admin.pem", old / "admin.key")
 
     def is_refused(host):

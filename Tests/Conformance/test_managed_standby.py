@@ -73,7 +73,8 @@ def follow(host):
 
 def create(etcd, *flags):
     host = etcd.host
-    host.run("cluster", "create", f"--standby-of={etcd.url}", *etcd.access, *host.own, "--yes", *flags)
+    host.run("cluster", "create", f"--standby-of={etcd.url}", *etcd.access, *host.own, "--yes", "--source-clients=all",
+             *flags)
     follow(host)
     return host
 
@@ -140,7 +141,7 @@ def test_the_ca_of_etcd_makes_nobody_an_administrator_or_a_peer_and_can_be_withd
         assert "withdraw etcd-ca" in host.run("ca", "rotate").stdout
         host.refused("ca", "rotate", "--clients-updated", saying="withdraw etcd-ca")
         assert client.get(b"/copied")
-        host.run("ca", "withdraw", "etcd-ca", "--now")
+        host.run("ca", "withdraw", "etcd-ca", "--now", "--yes")
         with pytest.raises(grpc.RpcError):
             client.get(b"/copied")
     host.member.stop()
@@ -176,7 +177,7 @@ def test_a_copy_does_not_forward_to_the_source(managed, etcd, way):
 
 def test_only_an_unused_node_and_a_working_login_make_a_standby(managed, etcd):
     host = etcd.host
-    words = ["cluster", "create", f"--standby-of={etcd.url}", *etcd.access, *host.own, "--yes"]
+    words = ["cluster", "create", f"--standby-of={etcd.url}", *etcd.access, *host.own, "--yes", "--source-clients=all"]
     host.refused(*words, "--user=root:wrong", saying="authentication failed")
     host.refused(*words, f"--address={host.address}:2379", saying="cannot listen on port 2379")
 

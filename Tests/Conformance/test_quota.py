@@ -11,6 +11,7 @@ import os
 import subprocess
 import urllib.request
 
+import grpc
 import pytest
 
 from archives import restored, wait_archived
@@ -225,6 +226,19 @@ def test_sizes_and_the_role_root():
             quota(server, "set", "/r/", f"--bytes={text}", root)
             assert json.loads(quota(server, "list", "--format=json", root))["rules"][0]["bytes_limit"] == size
         refused("quota", "remove", "/r/*", f"--endpoints={server.url}", root, saying="omit --each-child")
+
+
+def test_with_authentication_only_root_sees_which_prefix_is_full():
+    with guarded() as (users, server):
+        login = f"--user=root:{ROOT_PASSWORD}"
+        martlet("quota", "set", "/sessions/", "--each-child", "--keys=1", f"--endpoints={server.url}", login)
+        users.root.put(b"/sessions/ann/1")
+        with pytest.raises(grpc.RpcError):
+            users.root.put(b"/sessions/ann/2")
+        for path, shown in ("metrics", 'refusals_total{prefix="hidden-'), ("status.json", "prefix hidden-"):
+            page = urllib.request.urlopen(f"{server.url}/{path}").read().decode()
+            assert shown in page and "sessions" not in page and "/ann" not in page
+        assert "/sessions/ann/" in json.dumps(status(f"--endpoints={server.url}", login))
 
 
 def test_an_undo_that_would_not_fit_writes_nothing(node):

@@ -84,7 +84,7 @@ def test_the_released_spellings_mean_what_the_current_ones_do(server, tmp_path):
 
 def test_the_help_shows_one_spelling():
     texts = {command: martlet(*command.split(), "--help").stdout for command in commands()}
-    assert len(texts) == len(commands()) == 58 and "cluster join" in texts
+    assert len(texts) == len(commands()) == 60 and "cluster join" in texts
     hidden = r"--(source|output|write-out|days|servers)(?![\w-])|martlet (join|found)\b|tabular"
     assert [command for command, text in texts.items() if re.search(hidden, text)] == []
     assert not re.search(hidden, martlet("--help").stdout)

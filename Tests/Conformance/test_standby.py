@@ -103,9 +103,9 @@ def test_users_and_passwords_follow(release, stack, follow):
 def test_client_certificates(stack, follow, tmp_path):
     files = make_certificates(tmp_path)
     source = stack.enter_context(Server(certificates=files, client_cert_auth=True, executable=tool("etcd-3.5")))
-    _, ours = follow(source, f"--martlet-standby-cacert={files.ca}", f"--martlet-standby-cert={files.client_cert}",
-                     f"--martlet-standby-key={files.client_key}")
-    assert ours.revision() == 1
+    standby, _ = follow(source, f"--martlet-standby-cacert={files.ca}", f"--martlet-standby-cert={files.client_cert}",
+                        f"--martlet-standby-key={files.client_key}")
+    assert state(standby)["phase"] == "following"
 
 
 @pytest.mark.parametrize("writes", [0, 30])

@@ -75,6 +75,7 @@ def test_a_replacement_has_the_data_the_settings_and_the_ca(managed):
         new[2].run("ca", "renew", shop, f"--endpoints=https://{new[2].address}:2379")
         with new[2].client() as client:
             assert client.revision() > revision + 10**9 - 1
+        new[1].run("ca", "confirm", "--yes")
         wait_until(lambda: not new[1].findings(), "a cluster without findings", interval=1)
         new[2].run("backup", "check")
         assert "3GiB" in new[1].run("config", "list").stdout

@@ -117,6 +117,22 @@ struct ErrorMapTests {
             .hostNotAdmitted, 7,
             "etcdserver: this host was removed, is a clone, or was never admitted: see \"martlet join\""
         ),
+        (
+            .snapshotsGrantRequired, 7,
+            "etcdserver: permission denied: this needs a certificate from \"martlet ca issue --grant=snapshots\""
+        ),
+        (
+            .operatorGrantRequired, 7,
+            "etcdserver: permission denied: this needs the administrator's certificate, or one with --grant=operator"
+        ),
+        (
+            .sourceNeedsCertificate, 7,
+            "etcdserver: permission denied: the source of this standby requires a client certificate"
+        ),
+        (
+            .sourceNeedsLogin, 7,
+            "etcdserver: permission denied: the source of this standby requires a login, and its users are not copied"
+        ),
         (.unhealthy, 14, "etcdserver: unhealthy cluster"),
         (.corrupt, 15, "etcdserver: corrupt cluster"),
         (.notSupportedForLearner, 9, "etcdserver: rpc not supported for learner"),

@@ -74,8 +74,8 @@ import Testing
             Array("root:\(password)".utf8).withUnsafeBytes { Base64.encode($0, into: &base64) }
             var result: Result<V2Client, V2Refusal>?
             _ = logins.admit(
-                authorization: "Basic " + String(decoding: base64, as: UTF8.self), commonName: nil,
-                isPublic: false, from: "", load: nil
+                authorization: "Basic " + String(decoding: base64, as: UTF8.self),
+                from: PeerInfo(address: ""), isPublic: false
             ) { result = $0 }
             rig.run()
             if case .success = result { return true }

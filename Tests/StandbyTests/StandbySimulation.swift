@@ -345,6 +345,7 @@ final class StandbySimulation: StandbyHost {
     }
 
     func readQuota(at endpoint: EndpointURL) -> () -> SourceQuota { { .unknown } }
+    func tryWithoutCertificate(at endpoint: EndpointURL) -> () -> AnonymousTrial { { .admitted } }
 
     func backUp(revision: Int64) -> BackupState {
         guard makesBackups else { return .notConfigured }

@@ -1,6 +1,7 @@
 // ClientCertificatesTests.swift: the table of clients' certificates, at sizes and times that real clients do not reach.
 // Belongs here: its bound, and when entries go. Never here: handshakes (test_client_expiry.py).
 
+import Calls
 import Testing
 
 @testable import Transport
@@ -16,7 +17,8 @@ import Testing
     }
 
     private func open(_ entry: ClientCertificates.Entry) throws -> UInt64 {
-        let number = table.opened(entry, pin: { "" }, close: {})
+        let key = PresentedKey(pin: "", name: entry.name, issuer: "")
+        let number = table.opened(entry, key: key, close: { _ in })?.number
         return try #require(number)
     }
 

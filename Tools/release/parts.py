@@ -11,7 +11,7 @@ from .host import Requirement, amd64, binary, cgroup_v1, commit, device, library
 from .runner import Lane, Part
 
 # The last release, and the first one, from which the storage format and the directory layout have to migrate.
-PREVIOUS, FIRST = "d64bb46b", "4fc642a"
+PREVIOUS, FIRST = "51d59cdf", "4fc642a"
 # The last release without cluster settings, encryption and the newer quota rules, which some upgrade tests need.
 UNMANAGED = "8acff4b2"
 FOLDER = Path(".build-release")

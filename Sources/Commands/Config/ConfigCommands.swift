@@ -8,6 +8,7 @@ internal import Etcd
 internal import Formatting
 internal import Host
 internal import Machine
+internal import Member
 internal import Offline
 internal import Settings
 
@@ -120,7 +121,13 @@ enum ConfigCommands {
         _ changes: [ClusterSetting: SettingValue?], _ credentials: BucketCredentials? = nil,
         source: NewSource? = nil, by client: ConfigClient, _ flags: CommandFlags
     ) throws(CommandError) {
-        let record = try client.read().record
+        let present = try client.read()
+        let record = present.record
+        if changes[.auditLog] ?? nil != nil,
+            present.clusterVersion < ClusterVersion.listsKeys.rawValue
+        {
+            throw .refused(ConfigRecord.auditLogUnsupported)
+        }
         let survey = try client.survey()
         if let source = changes[.source] ?? nil, source.text != ClusterSetting.off {
             try ConfigClient.requireSourceSetting(in: survey)

@@ -2,8 +2,10 @@
 // Belongs here: the flags, the order of the steps, and the instructions. Never here: files (CARotation.swift), the
 // checks of the cluster (RotationGate.swift).
 
+internal import Diagnostics
 internal import Member
 internal import Offline
+internal import Transport
 
 enum RotateCACommand {
     private typealias Step = CARotation.Step
@@ -31,7 +33,7 @@ enum RotateCACommand {
                 CommandFlag(
                     "endpoints", default: "",
                     help: "Client URLs of members. Defaults to those in their folders."),
-                EndpointFlags.timeoutFlag,
+                EndpointFlags.timeoutFlag, CommandFlag.yes,
             ]),
         run: run)
 
@@ -65,6 +67,15 @@ enum RotateCACommand {
         if step != .issue { try flags.refuse(["new-client-keys"], "belongs to the step \"issue\"") }
         if step == next {
             try checkReady(for: step, RotationGate(folder: folder, rotation: rotation), flags)
+            if step == .retire, let old = rotation?.old.certificate.keyDigest {
+                try ConnectedClients(
+                    CAClient(try EndpointFlags(administratorOf: folder, flags: flags))
+                ).confirm(
+                    cuttingOff: { $0.issuer == old && $0.isConnected },
+                    remedy:
+                        "They use certificates of the old CA. Restart each with its new files first.",
+                    flags)
+            }
             if step == .finish, let kept = try rotation?.finish() {
                 Console.printLine(
                     """

@@ -162,7 +162,8 @@ enum AdoptCommand {
             """
             The cluster manages its CA now, and all members have the key. Delete \(folder.path.shellWord)/ca and the \
             members' folders.
-            Clients keep their folders. With each, also with admin, run "martlet ca renew" every day.
+            Clients keep their folders, with the grant snapshots. With each, also with admin, run "martlet ca renew" \
+            every day. Once they have connected, run "martlet ca confirm" on a member.
             """)
     }
 

@@ -1,7 +1,8 @@
-// ApplicationCommands.swift: `martlet ca issue`, `renew` and `withdraw`: the certificates of applications.
+// ApplicationCommands.swift: `martlet ca issue` and `renew`: the certificates of applications.
 // Belongs here: their flags, and an application's folder. Never here: signing (CAKeeper+Requests.swift).
 // The folder has the same files as that of a client from `martlet init`. Its key never leaves it, and never changes.
 
+internal import Calls
 internal import Etcd
 internal import Formatting
 internal import Glibc
@@ -13,7 +14,7 @@ internal import Settings
 internal import Transport
 
 enum ApplicationCommands {
-    static let all = [issue, renew, withdraw]
+    static let all = [issue, renew]
 
     private static let issue = Command(
         words: ["ca", "issue"],
@@ -21,8 +22,8 @@ enum ApplicationCommands {
             usage: "ca issue NAME --out DIR", purpose: "write the certificate of an application",
             summary: """
                 Writes a folder with a client certificate from the cluster's managed CA, its key, and the variables for
-                etcdctl. Copy it to the application's hosts, and run "martlet ca renew" there every day. If
-                authentication is enabled, the application is the user NAME. Otherwise it may read and write all keys.
+                etcdctl. Copy it to the application's hosts, and run "martlet ca renew" there every day. It allows
+                keys, watches, leases, locks and compaction. With authentication, the application is the user NAME.
                 """,
             fileCount: 1,
             flags: [
@@ -30,6 +31,11 @@ enum ApplicationCommands {
                 CommandFlag(
                     "ttl", default: "365d",
                     help: "How long this certificate and each renewed one lasts."),
+                CommandFlag(
+                    "grant", default: "",
+                    help:
+                        "Allow more. snapshots: also hashes, defragmentation, SQL and standbys. operator: also users, "
+                        + "quotas, alarms and demotion."),
                 CommandFlag(
                     "prefix", default: "",
                     help:
@@ -61,25 +67,19 @@ enum ApplicationCommands {
         guard access(DataDirectory.parent(of: folder.path), W_OK) == 0 else {
             throw .refused("cannot create \(folder.path): \(String(cString: strerror(errno)))")
         }
+        let rights = try grant(in: flags)
+        let client = try CAClient(flags)
+        if rights == .operator { try client.checkListsKeys(for: "--grant=operator") }
         let key = try refusingOnError { try PrivateKey() }
         let proof = Bytes(try refusingOnError { try key.signingRequest() })
         let hash = try password.map(Self.hash(of:))
-        let response = try CAClient(flags).call(.issue) {
+        let response = try client.call(.issue) {
             $0.name = name
             $0.seconds = seconds
             $0.signingRequest = proof
             $0.prefix = Bytes(prefix)
             $0.passwordHash = hash ?? ""
-        }
-        guard
-            password == nil
-                || response.record.clients.contains(where: {
-                    $0.name == name && !$0.passwordDigest.isEmpty
-                })
-        else {
-            throw .refused(
-                "a member runs a release that sets no password: upgrade all members, run \"martlet ca withdraw "
-                    + "\(name) --now\", and try again")
+            $0.grant = rights.rawValue
         }
         var files = [
             "ca.pem": response.record.authorities.map(\.pem).joined(), "client.key": key.pem,
@@ -89,18 +89,52 @@ enum ApplicationCommands {
         ]
         files["password"] = password.map { "\($0)\n" }
         try folder.createFolder(folder.path, mode: 0o755, files)
+        client.awaitFollowers(of: response.record)
         let path = folder.path.shellWord
-        let rights =
-            prefix.isEmpty
-            ? "It may use all keys while authentication is off. Otherwise it needs a user \(name) with a role."
-            : RowText.line(
-                "The user and the role \(name) allow it only the keys with the prefix \(prefix).")
+        let interval =
+            seconds >= 3 * 86_400
+            ? "every day" : "every \(Units.duration(seconds: Double(seconds / 3)))"
         Console.printLine(
             """
             Wrote \(path) for \(name), valid until \(expiry(of: response)). To use it, run: . \(path)/env
-            \(rights)
-            On the application's host, run this every day: martlet ca renew \(path)
+            \(RowText.line(describe(rights, of: name, prefix: prefix, in: response)))
+            On the application's host, run this \(interval): martlet ca renew \(path)
             """)
+    }
+
+    private static func grant(in flags: CommandFlags) throws(CommandError) -> Rights {
+        guard flags.isGiven("grant") else { return .application }
+        guard
+            let rights = [Rights.snapshots, .operator].first(where: {
+                "\($0)" == flags.text("grant")
+            })
+        else { throw .usage("--grant must be snapshots or operator") }
+        return rights
+    }
+
+    /// What a new certificate allows.
+    private static func describe(
+        _ rights: Rights, of name: String, prefix: String, in response: CAResponse
+    ) -> String {
+        let keys =
+            !prefix.isEmpty
+            ? "It may use the keys with the prefix \(prefix), as the user \(name)."
+            : response.hasUsers
+                ? "It is the user \(name), who needs a role to use any key."
+                : "It may read and write all keys while authentication is off."
+        guard response.record.listing != .unused else {
+            return keys
+                + " Until all members run 0.13.0, it can also administer the cluster, and then it keeps "
+                + "the grant snapshots."
+        }
+        let condition = response.hasUsers ? "With the role root, it" : "It"
+        return switch rights {
+        case .application: "\(keys) It cannot administer the cluster, or take snapshots."
+        case .snapshots:
+            "\(keys) \(condition) may also take snapshots and hashes, defragment, and use SQL."
+        case .operator, .administrator:
+            "\(keys) \(condition) may also administer everything but members, certificates and settings."
+        }
     }
 
     private static func hash(of password: String) throws(CommandError) -> String {
@@ -212,58 +246,4 @@ enum ApplicationCommands {
         return (name, response, issuer.map(new.isSigned) != true)
     }
 
-    private static let withdraw = Command(
-        words: ["ca", "withdraw"],
-        spec: CommandSpec(
-            usage: "ca withdraw NAME", purpose: "end an application's renewals, or lock it out",
-            summary: """
-                Refuses further renewals of an application's certificate, which works until it expires. With --now,
-                all members refuse its key at once, and close its connections. NAME stands for all keys that had that
-                name; a KEY from "martlet ca status" selects one.
-                """,
-            fileCount: 1,
-            flags: [
-                CommandFlag("now", default: "false", help: "Lock the key out, as after a leak.")
-            ] + EndpointFlags.all),
-        run: withdrawOne)
-
-    /// How long the members may take to confirm a lock-out.
-    private static let lockOutNanoseconds: UInt64 = 10_000_000_000
-
-    private static func withdrawOne(_ flags: CommandFlags) throws(CommandError) {
-        let name = flags.files[0]
-        let client = try CAClient(flags)
-        guard try flags.boolean("now") else {
-            let record = try client.call(.withdraw) { $0.name = name }.record
-            let remedy =
-                record.keys(named: name).isEmpty
-                ? "The leader's release does not remember the key, so only \"martlet ca rotate\" can lock it out."
-                : "To lock it out, repeat this command with --now."
-            let effect =
-                record.isGuest(name)
-                ? "The certificates from etcd's CA work until the end of the next rotation."
-                : "\(RowText.line(name)) can no longer renew its certificate, which works until it expires."
-            return Console.printLine("\(effect)\n\(remedy)")
-        }
-        let response = try client.call(.lockOut) { $0.name = name }
-        let keys = response.record.keys(named: name)
-        guard let newest = keys.last, keys.allSatisfy(\.isLockedOut) else {
-            throw .refused(
-                "nothing was changed, because the leader's release cannot lock a key out: upgrade all members"
-            )
-        }
-        // By the time that the command is repeated, the name may also stand for a successor.
-        try client.awaitConfirmation(
-            of: response, as: "the lock-out",
-            again: "\"martlet ca withdraw \(newest.pin.prefix(CARecord.shownPinLength)) --now\"",
-            until: MonotonicClock.nanoseconds + lockOutNanoseconds
-        )
-        client.awaitBackup(of: response.record)
-        Console.printLine(
-            "All members refuse the key of \(RowText.line(name)), and have closed its connections.")
-        guard !response.record.guestCAs.isEmpty else { return }
-        Console.printLine(
-            "A certificate with that name from etcd's CA still works, until you lock out \(CARecord.guestName)."
-        )
-    }
 }

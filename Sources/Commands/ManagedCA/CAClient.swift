@@ -41,10 +41,31 @@ struct CAClient {
     }
 
     /// The reports of all members, each asked at its own address.
-    func survey() -> Survey {
+    func survey(_ request: ReportRequest = .empty) -> Survey {
         Survey(
-            attempts: ClusterPoll(client.endpoints).run(
+            attempts: ClusterPoll(client.endpoints, request: request).run(
                 until: client.endpoints.deadline(unlessGiven: 5_000_000_000)))
+    }
+
+    /// Refuses a feature before a member of an older release can ignore it.
+    func checkListsKeys(for feature: String) throws(CommandError) {
+        var poll = Poll(seconds: Self.retrySeconds)
+        while true {
+            let record = try call(.read).record
+            do throws(CARefusal) { return try record.checkListsKeys(for: feature) } catch {
+                guard poll.pause() else { throw .refused("nothing was changed: \(error.text)") }
+            }
+        }
+    }
+
+    /// Gives the members that respond a moment to follow a record, so that they admit a new key.
+    func awaitFollowers(of record: CARecord) {
+        var poll = Poll(seconds: Self.retrySeconds)
+        while survey().reporting.contains(where: {
+            $0.report.ca?.generation ?? .max < record.generation
+        }),
+            poll.pause()
+        {}
     }
 
     /// Waits until every member says that it follows the record of a response.
@@ -96,7 +117,7 @@ struct CAClient {
                 + "\"martlet status\"")
     }
 
-    private static func obstacle(_ report: MemberReport?, to record: CARecord) -> String? {
+    static func obstacle(_ report: MemberReport?, to record: CARecord) -> String? {
         guard let report else { return "it does not respond" }
         guard let ca = report.ca else { return "it lacks --martlet-ca-dir" }
         guard ca.managesKeys else { return "it needs an upgrade" }
@@ -111,8 +132,8 @@ struct CAClient {
         }
         guard error.fault != .rejectedCertificate else {
             return
-                "\(error). The key is locked out, or its CA was retired: copy a folder that still works, or issue a "
-                + "new one"
+                "\(error). The key is locked out or unknown, or its CA was retired: copy a folder that works, "
+                + "or issue a new one"
         }
         guard error.fault == .untrustedCertificate else { return nil }
         return

@@ -170,8 +170,8 @@ enum ClusterRestoreCommand {
         }
         Console.printLine(
             replaces
-                ? "Applications keep their certificates. If a lost host's disk may be in other hands, see "
-                    + "\"Rotate the CA\" in ManagedCA.md."
+                ? "Applications keep their certificates. Once they have connected, run \"martlet ca confirm\". If a "
+                    + "lost host's disk may be in other hands, see \"Rotate the CA\" in ManagedCA.md."
                 : "This copy has a CA of its own, and does not write to \(RowText.line(lost.place)). It makes no "
                     + "backups until you run \"martlet backup encrypt\" with --rotate or --off."
         )

@@ -37,7 +37,7 @@ enum CreateCommand {
                     "standby-of", default: "",
                     help: "Client URLs of the etcd or Martlet cluster to follow."),
                 CommandFlag.yes,
-            ] + NewSource.flags),
+            ] + NewSource.flags + SourceClients.flags),
         run: run)
 
     private static func run(_ flags: CommandFlags) throws(CommandError) {
@@ -50,6 +50,7 @@ enum CreateCommand {
         if !flags.isGiven("standby-of") {
             try flags.refuse(NewSource.flags.map(\.name), "needs --standby-of")
         }
+        if !isStandby { try flags.refuse(SourceClients.flags.map(\.name), "needs --standby-of") }
         if try host.isManaged() {
             try host.checkUnchanged(flags)
             try checkNoOtherKeys(on: host, flags)
@@ -225,9 +226,9 @@ enum CreateCommand {
 
     /// Returns the CA's pin; one that exists is kept, because clients may have its certificates.
     ///
-    /// - Parameter guests: the other CAs that the client ports are to trust.
+    /// - Parameter guests: the other CAs that the client ports are to trust, and what those have revoked.
     static func createCA(
-        for plan: MemberPlan, sharing hosts: [String], guests: [Certificate] = [],
+        for plan: MemberPlan, sharing hosts: [String], guests: SourceClients = SourceClients(),
         in folder: CAFolder
     ) throws(CommandError) -> String {
         var record = try folder.record()
@@ -240,15 +241,17 @@ enum CreateCommand {
             try folder.add(keys: ca.key.pem, among: [ca.authority.pin])
             record.authorities = [ca.authority]
             record.generation = 1
+            record.listing = .confirmed
         }
         record.clients.removeAll { !$0.guestCA.isEmpty }
-        record.clients += guests.map { guest in
+        record.clients += guests.authorities.map { guest in
             .with {
                 $0.name = CARecord.guestName
                 $0.pin = guest.pin
                 $0.issuer = record.authorities[0].pin
                 $0.expires = guest.notAfter
                 $0.guestCA = guest.pem
+                $0.revocations = guests.revocations
             }
         }
         try folder.found(record, as: plan.name, sharing: hosts)

@@ -59,8 +59,7 @@ enum JoinCommand {
         if flags.isGiven("replace") {
             Console.printLine(
                 RowText.line(
-                    "The former \(flags.text("replace")) has had the CA's key: "
-                        + "run \"martlet ca rotate\" unless its disk is destroyed."
+                    "The former \(flags.text("replace")) has had the CA's key: \"martlet status\" says what to do."
                 ))
         }
     }
@@ -107,7 +106,7 @@ enum JoinCommand {
         _ = try host.settings(of: plan, changes: [])
         try host.checkPorts(of: plan, besides: configuration)
         let response = try presenter.present(
-            plan, key: try host.folder.key(of: .member), replacing: flags.text("replace"))
+            plan, keysIn: host.folder, replacing: flags.text("replace"))
         let record = response.outcome.record
         let members = response.outcome.members
         let urls = members.flatMap(\.peerURLs).compactMap(EndpointURL.init(valid:)) + [plan.peer]
@@ -121,6 +120,7 @@ enum JoinCommand {
             try host.folder.add(keys: response.privateKeys, among: record.authorities.map(\.pin))
             try host.folder.store(members)
             try host.folder.follow(record)
+            try host.folder.store(SignedEndorsements(text: response.endorsements))
             try host.folder.renew(name: plan.name, hosts: hosts)
             try host.write(settings: settings)
         }

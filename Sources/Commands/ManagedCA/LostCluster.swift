@@ -111,7 +111,9 @@ struct LostCluster {
         let listed = names.isEmpty ? "" : "\(names.joined(separator: ", ")), and "
         // The backup flags return as cluster settings.
         let restored =
-            member.givenFlags + ClusterSetting.allCases.filter { $0 != .source }.map(\.flag)
+            member.givenFlags
+            + ClusterSetting.allCases.filter { $0 != .source && $0 != .auditLog }.map(\.flag)
+            + (record.config.values[.auditLog] == nil ? [] : [ClusterSetting.auditLog.flag])
         let flags = record.flagNames.filter { !restored.contains($0) }.map { "--\($0)" }
         var losses = [
             "names in certificates: \(listed)\(unknown). Pass those that clients use with --san"

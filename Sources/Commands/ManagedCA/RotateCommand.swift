@@ -8,6 +8,7 @@ internal import Machine
 internal import Member
 internal import Offline
 internal import Settings
+internal import Transport
 
 enum RotateCommand {
     static let command = Command(
@@ -33,6 +34,7 @@ enum RotateCommand {
                         "With encrypted backups, confirms that \"martlet backup encrypt --rotate\" has just been run."
                 ),
                 CommandFlag("wait", default: "1m", help: "How long to wait for the members."),
+                CommandFlag.yes,
             ] + EndpointFlags.all),
         run: rotateCA)
 
@@ -66,6 +68,9 @@ enum RotateCommand {
         }
         let confirms = isConfirmed && before.phase != .trusting
         if confirms { try checkAllAreMembers(response) }
+        if confirms, before.phase == .awaitingClients {
+            try confirmCutOff(before, by: client, flags)
+        }
         response = try client.call(confirms ? .confirmClients : .rotate) {
             $0.name = before.authorities.first?.pin ?? ""
             $0.hasNewKeys = true
@@ -146,6 +151,30 @@ enum RotateCommand {
                 "these hosts are no members now, and would be locked out: \(absent.joined(separator: ", ")). Start "
                     + "them and repeat this command. If they are gone, first run \"martlet ca rotate\" without flags"
             ))
+    }
+
+    /// Asks before the last step drops a CA whose certificates are still in use.
+    private static func confirmCutOff(
+        _ record: CARecord, by client: CAClient, _ flags: CommandFlags
+    )
+        throws(CommandError)
+    {
+        // The leader refuses the step for these, and names them.
+        guard record.clientsToRenew(now: WallClock.secondsSince1970).isEmpty else { return }
+        let dropped = Certificate.all(pem: record.authorities[0].pem + record.guestCAs).map(
+            \.keyDigest)
+        let own = record.hosts.flatMap(\.keys)
+        // An application that is not connected has its renewed files for the next time.
+        let renewed = record.clients.map(\.pin)
+        try ConnectedClients(client).confirm(
+            cuttingOff: {
+                dropped.contains($0.issuer) && !own.contains($0.pin)
+                    && ($0.isConnected
+                        || !renewed.contains($0.pin) && $0.name != CARecord.administrator)
+            },
+            remedy:
+                "They use certificates of the old CA. Restart each with renewed or new files first.",
+            flags)
     }
 
     private static func checkUpgraded(_ survey: Survey) throws(CommandError) {

@@ -28,6 +28,7 @@ enum StandbyCreation {
         let settings = try host.settings(of: plan, changes: [("martlet-anonymous-status", "true")])
         try host.checkPorts(of: plan, besides: configuration)
         try source.probe()
+        let clients = try SourceClients(of: source, flags)
         // A node with keys is refused before its service is stopped.
         if case .success(let store?) = Result(catching: { try LocalStore(of: node, configuration) }),
             store.hasKeys
@@ -35,11 +36,12 @@ enum StandbyCreation {
             throw refusal(of: old)
         }
         try confirm(
-            plan, source, retention: try CreateCommand.retentionNotice(settings, on: host), flags)
+            plan, source, clients, retention: try CreateCommand.retentionNotice(settings, on: host),
+            flags)
         try host.whileStopped { () throws(CommandError) in
             try moveAside(old, of: node, configuration)
             let ca = try CreateCommand.createCA(
-                for: plan, sharing: shared, guests: source.clientCAs, in: host.folder)
+                for: plan, sharing: shared, guests: clients, in: host.folder)
             try host.folder.renew(name: plan.name, hosts: plan.hosts)
             try host.folder.add(source.secrets)
             try host.folder.store(initialSource: source.config)
@@ -72,17 +74,20 @@ enum StandbyCreation {
     }
 
     private static func confirm(
-        _ plan: MemberPlan, _ source: NewSource, retention: String, _ flags: CommandFlags
+        _ plan: MemberPlan, _ source: NewSource, _ clients: SourceClients, retention: String,
+        _ flags: CommandFlags
     )
         throws(CommandError)
     {
-        let names = source.clientCAs.map { "\"\($0.commonName)\"" }.joined(separator: ", ")
+        let revoked = clients.revocations.serials.count
+        let names = clients.authorities.map { "\"\($0.commonName)\"" }.joined(separator: ", ")
         var lines = [
             "\(plan.name) becomes the first member of a standby of \(source.settings.source), with mutual TLS.",
             names.isEmpty
                 ? "Clients will need a certificate from \"martlet ca issue\", and the address \(plan.client)."
                 : "Clients will need the address \(plan.client) and this cluster's ca.pem. They keep their "
-                    + "certificates: every one from the CA \(names) is accepted, whatever else etcd checks.",
+                    + "certificates from the CA \(names)"
+                    + (revoked == 0 ? "." : ", except the \(revoked) in its revocation list."),
             retention,
         ]
         let variables = EndpointFlags.ofEtcdctl.map { EndpointFlags.variable(for: $0.name) }.filter

@@ -64,10 +64,13 @@ enum TokenCommands {
         }.sorted().joined(separator: ",")
         // Shells expand brackets, and a member's URL may have other characters too.
         let isPlain = addresses.allSatisfy { $0.isLetter || $0.isNumber || ".,:-_".contains($0) }
-        // Scripts search the output for the older spelling, which every release also accepts.
-        let join = Terminal.width == nil ? "join" : "cluster join"
+        // Scripts search the output for the older spelling, which every release also accepts. People may put sudo in
+        // front, whose arguments the command could not hide.
+        let (join, secretWords) =
+            Terminal.width == nil || format.isJSON
+            ? ("join", "--token=") : ("cluster join", "--token-file=- <<<")
         let command =
-            "martlet \(join) \(isPlain ? addresses : addresses.shellWord) --token=\(token.text)"
+            "martlet \(join) \(isPlain ? addresses : addresses.shellWord) \(secretWords)\(token.text)"
         guard !format.isJSON else {
             return try format.finish(
                 fields(stored) + [

@@ -5,6 +5,7 @@
 internal import Calls
 internal import Etcd
 internal import Glibc
+internal import Host
 internal import Machine
 internal import Offline
 internal import Settings
@@ -81,7 +82,8 @@ struct TokenPresenter {
     }
 
     /// Returns the response that has admitted this host, with the key that signs its certificates.
-    func present(_ plan: MemberPlan, key: PrivateKey, replacing name: String) throws(CommandError)
+    func present(_ plan: MemberPlan, keysIn folder: CAFolder, replacing name: String)
+        throws(CommandError)
         -> JoinResponse
     {
         var request = JoinRequest.with {
@@ -90,9 +92,15 @@ struct TokenPresenter {
             $0.peerURL = plan.peer.description
             $0.replaces = name
         }
-        request.signingRequest = Bytes(try refusingOnError { try key.signingRequest() })
+        func addKeys() throws(CommandError) {
+            let key = try folder.key(of: .member)
+            request.signingRequest = Bytes(try refusingOnError { try key.signingRequest() })
+            request.administrator = try folder.administrators()[0]
+        }
+        try addKeys()
         let deadline = MonotonicClock.nanoseconds + Self.retryNanoseconds
         var attempts = 0
+        var hasNewKeys = false
         var last = ""
         while true {
             let connection = try connect(from: attempts)
@@ -100,6 +108,7 @@ struct TokenPresenter {
             request.source =
                 HostAddresses.isOwn(plan.peer.host) ? connection.localAddress ?? "" : ""
             var isFinal = false
+            var needsNewKeys = false
             var reason = "the member has not loaded the CA's key yet"
             do throws(ClientError) {
                 let response: JoinResponse = try GRPCClient.decode(
@@ -111,9 +120,15 @@ struct TokenPresenter {
                 if !response.outcome.refusal.isEmpty {
                     reason = RowText.line(response.outcome.refusal)
                     isFinal = !response.outcome.isTransient
+                    needsNewKeys = response.outcome.needsNewKeys
                 }
             } catch {
                 reason = "\(error)"
+            }
+            if needsNewKeys, !exchange(&hasNewKeys, with: true) {
+                try folder.discardKeys()
+                try addKeys()
+                continue
             }
             guard !isFinal else { throw .refused(reason) }
             guard MonotonicClock.nanoseconds < deadline else {

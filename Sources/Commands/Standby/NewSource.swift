@@ -1,6 +1,7 @@
 // NewSource.swift: the source that a command gives to all members, with its certificate and login.
 // Belongs here: reading and trying them. Never here: storing them (CreateCommand.swift, ConfigCommands.swift).
 
+internal import Diagnostics
 internal import Etcd
 internal import Host
 internal import Member
@@ -15,6 +16,8 @@ struct NewSource {
     private(set) var settings: StandbySettings
     /// Nil if the source needs none.
     private(set) var secret: String?
+    /// Whether `probe` has found a Martlet cluster with a managed CA, which admits its clients by list.
+    private(set) var managesCA = false
 
     init(at urls: String, _ flags: CommandFlags) throws(CommandError) {
         guard !MemberSeeds.words(of: urls).isEmpty else {
@@ -65,6 +68,8 @@ struct NewSource {
         do throws(CommandError) {
             _ = try client.call(.userList, IntegerList.empty) as ReceivedHeaderResponse
             list = try client.call(.memberList, MemberListRequest.empty)
+            let report: ClusterReport? = try client.callIfImplemented(.report, ReportRequest.empty)
+            managesCA = report?.reports.first?.ca != nil
         } catch {
             throw .refused(
                 "nothing was changed, because the source cannot be used with the role root: \(error)"

@@ -93,6 +93,16 @@ struct ClusterPoll {
             }
             do throws(ClientError) {
                 var response: ClusterReport = try call(.report)
+                if token.isEmpty, response.reports.contains(where: \.hidesNames),
+                    response.reports[0].state == .healthy,
+                    case .success(let login) = Result(catching: {
+                        try endpoints.logIn(client, at: url)
+                    }),
+                    !login.isEmpty
+                {
+                    token = login
+                    response = try call(.report)
+                }
                 guard !response.reports.isEmpty else {
                     throw .protocolError(reason: "its report is empty")
                 }

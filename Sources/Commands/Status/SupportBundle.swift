@@ -38,9 +38,9 @@ enum SupportBundle {
         }
         var missing: [String] = []
         let parts = zip(members, results).map { member, result in
-            var fields = [
-                ("name", JSON(member.name)), ("report", member.report.map(json) ?? .null),
-            ]
+            var report = member.report
+            report?.hideAccessEvents()
+            var fields = [("name", JSON(member.name)), ("report", report.map(json) ?? .null)]
             switch result ?? .failure(.refused("it did not respond in time")) {
             case .success(let bundle):
                 fields += [

@@ -1,7 +1,8 @@
 // MemberEvent.swift: something that happened to a member or its cluster, and for how long.
 // Belongs here: fields and their numbers. Never here: noticing events (Server/Events), merging them
 // (Survey+Events.swift).
-// Invariant: as in a report, no key, value, user or client address is in an event.
+// Invariant: no key or value is in an event. Only those of the kind `access` name users or clients, and their texts
+// are not for every reader (MemberReport+Names.swift).
 
 package import Etcd
 
@@ -9,7 +10,7 @@ package struct MemberEvent: FieldMessage, Hashable {
     /// The kinds other than a member's `ServiceState`, whose raw value is a kind too.
     package enum Kind: String {
         case stopped, crashed, paused, unreachable, alarm, backup, snapshot
-        case started, leader, membership, maintenance, settings, clock, standby
+        case started, leader, membership, maintenance, settings, clock, standby, access
     }
 
     /// In milliseconds since 1970, by the clock of the member that has recorded it.

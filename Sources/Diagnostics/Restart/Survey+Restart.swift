@@ -82,7 +82,8 @@ extension Survey {
                 summary:
                     "Members are connected, but new connections between them fail: \(fault.label).",
                 evidence: evidence,
-                fix: "Do not restart these members yet. " + fault.advice(forRunningPeer: target))
+                fix: "Do not restart these members yet. "
+                    + fault.advice(forRunningPeer: target, in: self))
         }
     }
 }

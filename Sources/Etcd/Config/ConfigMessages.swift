@@ -59,6 +59,8 @@ package struct ConfigResponse: FieldMessage, Hashable {
     package var record = ConfigRecord.empty
     package var members: [WireMember] = []
     package var flagBucket = ""
+    /// The raw `ClusterVersion`; 0 from a leader of 0.12.0, which would store a setting that it does not know.
+    package var clusterVersion: UInt64 = 0
 
     package static var empty: Self { Self() }
 
@@ -68,6 +70,7 @@ package struct ConfigResponse: FieldMessage, Hashable {
         try fields.field(2, &record)
         try fields.field(3, &members)
         try fields.field(4, &flagBucket)
+        try fields.field(5, &clusterVersion)
     }
 }
 

@@ -14,13 +14,16 @@ package enum ClusterSetting: String, CaseIterable, Sendable {
     case interval = "backup-interval"
     case keep = "backup-keep"
     case source = "standby-of"
+    case auditLog = "audit-log"
 
     /// The value that turns a setting off, whatever its flag says.
     package static let off = "off"
 
     package var isOfBackups: Bool { rawValue.hasPrefix("backup-") }
 
-    package var flag: String { isOfBackups || self == .source ? "martlet-\(rawValue)" : rawValue }
+    package var flag: String {
+        self == .historyRetention || self == .quota ? rawValue : "martlet-\(rawValue)"
+    }
 }
 
 package struct SettingValue: FieldMessage, Hashable {

@@ -16,6 +16,7 @@ package struct CARequest: FieldMessage, Hashable {
         package static let issue = Action(rawValue: 3)
         /// The only action that needs no administrator.
         package static let renew = Action(rawValue: 4)
+        /// Ends the renewals of a key, and locks it out after `seconds`.
         package static let withdraw = Action(rawValue: 5)
         /// Begins a rotation unless one is under way.
         package static let rotate = Action(rawValue: 6)
@@ -28,14 +29,18 @@ package struct CARequest: FieldMessage, Hashable {
         package static let acknowledge = Action(rawValue: 10)
         /// Makes all hosts replace their own keys.
         package static let replaceKeys = Action(rawValue: 11)
-        /// Like `withdraw`, but the members also refuse the key.
+        /// Like `withdraw`, but at once.
         package static let lockOut = Action(rawValue: 12)
+        /// Confirms that the record lists all keys in use, and sets `revocations`.
+        package static let confirmKeys = Action(rawValue: 13)
+        /// Records that the disk of a former host was wiped or destroyed.
+        package static let confirmWiped = Action(rawValue: 14)
     }
 
     package var action = Action.read
-    /// A client's name or key, a token's ID, the pin of the CA to rotate, or the member that a joiner replaces.
+    /// A client's name or key, a token's ID, the pin of the CA to rotate, or a host that is replaced or wiped.
     package var name = ""
-    /// The lifetime of a token or of a client's certificate.
+    /// The lifetime of a token, of a client's certificate, or of a withdrawn key.
     package var seconds: Int64 = 0
     package var token = CARecord.Token.empty
     /// A PKCS #10 request in DER, of which only the key and the signature count.
@@ -49,6 +54,10 @@ package struct CARequest: FieldMessage, Hashable {
     package var hasNewKeys = false
     /// If it is not empty, the bcrypt hash that `issue` gives the user of `prefix`.
     package var passwordHash = ""
+    /// The raw value of the `Rights` that `issue` gives; 0 for those of an application.
+    package var grant: Int32 = 0
+    /// Nil leaves the revocations of the guests' CAs as they are.
+    package var revocations: CARecord.Revocations?
 
     // The receiving member sets the remaining fields.
     /// In seconds since 1970.
@@ -77,6 +86,8 @@ package struct CARequest: FieldMessage, Hashable {
         try fields.field(9, &privateKey)
         try fields.field(10, &hasNewKeys)
         try fields.field(11, &passwordHash)
+        try fields.field(12, &grant)
+        try fields.field(13, &revocations)
         try fields.field(20, &now)
         try fields.field(21, &authority)
         try fields.field(22, &host)
@@ -96,6 +107,10 @@ package struct CAResponse: FieldMessage, Hashable {
     package var certificate = ""
     /// Whether the same request may succeed later, despite the refusal.
     package var isTransient = false
+    /// Whether a joining host was refused because it has the keys of a removed one, and so needs new ones.
+    package var needsNewKeys = false
+    /// Whether authentication is on.
+    package var hasUsers = false
 
     package static var empty: Self { Self() }
 
@@ -106,6 +121,8 @@ package struct CAResponse: FieldMessage, Hashable {
         try fields.field(3, &members)
         try fields.field(4, &certificate)
         try fields.field(5, &isTransient)
+        try fields.field(6, &needsNewKeys)
+        try fields.field(7, &hasUsers)
     }
 }
 
@@ -122,6 +139,8 @@ package struct JoinRequest: FieldMessage, Hashable {
     package var clock: Int64 = 0
     /// The address from which the host connects, if it also has the address in `peerURL`.
     package var source = ""
+    /// The pin of its administrator's key; empty from 0.12.0.
+    package var administrator = ""
 
     package static var empty: Self { Self() }
 
@@ -134,6 +153,7 @@ package struct JoinRequest: FieldMessage, Hashable {
         try fields.field(5, &replaces)
         try fields.field(6, &clock)
         try fields.field(7, &source)
+        try fields.field(8, &administrator)
     }
 }
 
@@ -143,6 +163,8 @@ package struct JoinResponse: FieldMessage, Hashable {
     package var privateKeys = ""
     /// The settings that all members should share, each as FLAG=VALUE.
     package var settings: [String] = []
+    /// The `SignedEndorsements` of the new host's key, as text.
+    package var endorsements = ""
 
     package static var empty: Self { Self() }
 
@@ -151,5 +173,6 @@ package struct JoinResponse: FieldMessage, Hashable {
         try fields.field(1, &outcome)
         try fields.field(2, &privateKeys)
         try fields.field(3, &settings)
+        try fields.field(4, &endorsements)
     }
 }

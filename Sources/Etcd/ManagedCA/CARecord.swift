@@ -2,7 +2,21 @@
 // Belongs here: fields and their numbers. Never here: the rules for changing it (CARecord+Rules.swift).
 // Invariant: nothing in the record is secret. A "pin" is the SHA-256 digest of a public key, in hexadecimal.
 
+package import Calls
+
 package struct CARecord: FieldMessage, Hashable {
+    /// How far the lists of hosts and clients decide who may connect.
+    package struct Listing: OpenEnum {
+        package let rawValue: Int32
+
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        /// The cluster has yet to reach `ClusterVersion.listsKeys`, and to record its administrators' keys.
+        package static let unused = Listing(rawValue: 0)
+        /// After an upgrade, an adoption or a restore, keys may be missing, so unknown ones are admitted.
+        package static let unconfirmed = Listing(rawValue: 1)
+        package static let confirmed = Listing(rawValue: 2)
+    }
     /// The progress of a rotation.
     package struct Phase: OpenEnum {
         package let rawValue: Int32
@@ -21,7 +35,7 @@ package struct CARecord: FieldMessage, Hashable {
     package struct Authority: FieldMessage, Hashable {
         package var pin = ""
         package var pem = ""
-        /// The names of former hosts that have had the key.
+        /// The names of former hosts that have had the key, once for each host.
         package var exposedTo: [String] = []
         /// The `CARecord.keyRound` of the rotation that made it; 0 if that kept the hosts' keys, or there was none.
         package var keyRound: UInt64 = 0
@@ -52,6 +66,11 @@ package struct CARecord: FieldMessage, Hashable {
         package var keyRound: UInt64 = 0
         /// The successors that the host has reported to have in its copy of the record.
         package var knows: [String] = []
+        /// The pin of its administrator's key, followed by that of the key which will replace it.
+        package var administrators: [String] = []
+
+        /// The pins of all keys on its disk.
+        package var keys: [String] { ([pin, successor] + administrators).filter { !$0.isEmpty } }
 
         package func has(key: String?) -> Bool { key != "" && (key == pin || key == successor) }
 
@@ -67,6 +86,7 @@ package struct CARecord: FieldMessage, Hashable {
             try fields.field(5, &successor)
             try fields.field(6, &keyRound)
             try fields.field(7, &knows)
+            try fields.field(8, &administrators)
         }
     }
 
@@ -114,6 +134,19 @@ package struct CARecord: FieldMessage, Hashable {
         package var isSuperseded = false
         /// The certificate, if this is the key of another CA whose clients are accepted as guests.
         package var guestCA = ""
+        /// The raw value of its `Rights`; 0 if it is from before `ClusterVersion.listsKeys`, or was adopted.
+        package var grant: Int32 = 0
+        /// When this withdrawn key gets locked out, in seconds since 1970; 0 if 0.12.0 has withdrawn it without that.
+        package var deadline: Int64 = 0
+        /// Nil until the operator has said which certificates of `guestCA` are revoked.
+        package var revocations: Revocations?
+
+        package var rights: Rights {
+            if !guestCA.isEmpty { return .operator }
+            // Only an adoption records this name, for the folder `admin` of `martlet init`.
+            return name == CARecord.administrator
+                ? .administrator : Rights(rawValue: grant) ?? .snapshots
+        }
 
         package static var empty: Self { Self() }
 
@@ -130,12 +163,32 @@ package struct CARecord: FieldMessage, Hashable {
             try fields.field(8, &isLockedOut)
             try fields.field(9, &isSuperseded)
             try fields.field(10, &guestCA)
+            try fields.field(11, &grant)
+            try fields.field(12, &deadline)
+            try fields.field(13, &revocations)
+        }
+    }
+
+    /// The certificates that a guests' CA has revoked.
+    package struct Revocations: FieldMessage, Hashable {
+        /// In hexadecimal.
+        package var serials: [String] = []
+
+        /// So many fit into a request.
+        package static let serialsMax = 1000
+
+        package static var empty: Self { Self() }
+
+        package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields)
+            throws(Fields.Failure)
+        {
+            try fields.field(1, &serials)
         }
     }
 
     /// The timeline that the other fields belong to.
     package var timeline: UInt64 = 0
-    /// Counts the changes of CAs, hosts and clients, across timelines.
+    /// Grows with each change of CAs, hosts and clients, across timelines.
     package var generation: UInt64 = 0
     /// The generation with which a member's copy was brought into this timeline.
     package var seededGeneration: UInt64 = 0
@@ -152,9 +205,13 @@ package struct CARecord: FieldMessage, Hashable {
     package var withdrawn: [Client] = []
     /// Grows when the hosts are asked to replace their keys; it follows the clock, so a restore repeats no value.
     package var keyRound: UInt64 = 0
+    package var listing = Listing.unused
+    /// The names and keys of former hosts, oldest first.
+    package var removed: [Host] = []
+    /// The pins that present hosts have replaced, oldest first.
+    package var replacedKeys: [String] = []
 
-    /// The common name of the administrator's certificate.
-    package static let administrator = "root"
+    package static let administrator = KeyPolicy.administrator
 
     package static var empty: Self { Self() }
 
@@ -181,12 +238,16 @@ package struct CARecord: FieldMessage, Hashable {
         (clients + withdrawn).contains { $0.name == name && !$0.guestCA.isEmpty }
     }
 
-    /// The PEM of the other CAs that the client ports trust; a rotation ends one that was withdrawn.
-    package var guestCAs: String {
+    /// The other CAs that the client ports trust; a rotation ends one that was withdrawn.
+    package var guests: [Client] {
         (clients + withdrawn).filter { client in
-            !client.isLockedOut && authorities.contains { $0.pin == client.issuer }
-        }.map(\.guestCA).joined()
+            !client.guestCA.isEmpty && !client.isLockedOut
+                && authorities.contains { $0.pin == client.issuer }
+        }
     }
+
+    /// In PEM.
+    package var guestCAs: String { guests.map(\.guestCA).joined() }
 
     package func host(withKey pin: String?) -> Host? { hosts.first { $0.has(key: pin) } }
 
@@ -210,5 +271,8 @@ package struct CARecord: FieldMessage, Hashable {
         try fields.field(9, &sharedHosts)
         try fields.field(10, &withdrawn)
         try fields.field(11, &keyRound)
+        try fields.field(12, &listing)
+        try fields.field(13, &removed)
+        try fields.field(14, &replacedKeys)
     }
 }

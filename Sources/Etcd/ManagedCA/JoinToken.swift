@@ -9,7 +9,7 @@ package struct JoinToken: Equatable, Sendable {
     package let pin: String
 
     package static let secretBytes = 16
-    private static let mark = "mlt1"
+    package static let mark = "mlt1"
 
     package init(secret: String, pin: String) {
         self.secret = secret

@@ -137,11 +137,14 @@ package struct HealthCheckRequest: FieldMessage, Hashable {
 package struct ReportRequest: FieldMessage {
     /// Whether the receiving member's own report has all of its events, instead of the recent ones.
     package var hasAllEvents = false
+    /// Whether that report lists the certificates that are connected to it.
+    package var hasClients = false
 
     package static var empty: Self { Self() }
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)
     {
         try fields.field(1, &hasAllEvents)
+        try fields.field(2, &hasClients)
     }
 }

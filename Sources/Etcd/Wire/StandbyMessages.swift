@@ -198,6 +198,10 @@ package struct StandbyRecord: FieldMessage, Hashable {
     package var relay = RelayRecord.empty
     package var witness = SourceWitness.empty
     package var rollback = RollbackRecord.empty
+    /// Whether the source has refused a connection without a client certificate.
+    package var sourceNeedsCertificate = false
+    /// Whether the source has refused the standby for want of a user, while the standby had no authentication.
+    package var sourceNeedsLogin = false
 
     package static var empty: Self { Self() }
 
@@ -234,6 +238,8 @@ package struct StandbyRecord: FieldMessage, Hashable {
         try fields.field(29, &needsComparison)
         try fields.field(30, &witness)
         try fields.field(31, &rollback)
+        try fields.field(32, &sourceNeedsCertificate)
+        try fields.field(33, &sourceNeedsLogin)
     }
 }
 

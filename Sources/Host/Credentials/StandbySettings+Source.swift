@@ -1,6 +1,7 @@
 // StandbySettings+Source.swift: how a standby addresses its source.
-// Belongs here: TLS settings, and the one request over HTTP. Never here: gRPC (SourceChannel.swift).
+// Belongs here: TLS settings, and single blocking requests. Never here: following it (SourceChannel.swift).
 
+internal import Calls
 package import Etcd
 internal import Settings
 package import Transport
@@ -17,6 +18,35 @@ extension StandbySettings {
         } catch {
             return nil
         }
+    }
+
+    /// Whether a member of the source refuses a client without a certificate; nil if it cannot be reached.
+    package func requiresCertificate(at url: EndpointURL) -> Bool? {
+        func failure(with settings: StandbySettings) -> ConnectionFault? {
+            var target = settings.target(url)
+            target.timeoutMilliseconds = 5000
+            do throws(ClientError) {
+                let client = try GRPCClient(to: target)
+                try client.begin(Method.healthCheck.path, [], token: "", timeoutMilliseconds: 5000)
+                _ = try client.next()
+                return nil
+            } catch .refused {
+                return nil
+            } catch {
+                return error.fault
+            }
+        }
+        var anonymous = self
+        anonymous.certFile = ""
+        anonymous.keyFile = ""
+        // With TLS 1.3, a server may reset the connection before its alert is read. So it is proof too if connections
+        // keep failing without a certificate, and keep working with one.
+        for _ in 0..<3 {
+            guard let fault = failure(with: anonymous) else { return false }
+            if fault == .rejectedCertificate { return true }
+            guard !certFile.isEmpty, failure(with: self) == nil else { return nil }
+        }
+        return true
     }
 
     var usesTLS: Bool { endpoints.contains(where: \.scheme.isSecure) }

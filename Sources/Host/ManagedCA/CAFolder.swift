@@ -4,11 +4,13 @@
 //   ca.pem      the CAs that the member trusts          member.pem  member.key   for clients and peers
 //   ca.key      the keys of the cluster's CAs           admin.pem   admin.key    for commands on this host
 //   ca.record   the last `CARecord`, without tokens     members     the last members' peer and client URLs
-//   next.key    the key that is about to replace member.key, after a line with its round
+//   next.key    the keys that are about to replace member.key and admin.key, after a line with their round
+//   endorsed    the `SignedEndorsements` of member.key, which member.pem repeats
 //   guests.pem  other CAs, whose certificates only the client ports accept
 //
 // Invariant: ca.key is the only file that has a CA's key. Each file is replaced atomically, and the record last.
 
+package import Calls
 package import Etcd
 package import Member
 package import Offline
@@ -67,17 +69,17 @@ package struct CAFolder: Sendable {
         throws(CommandError)
     {
         var record = inherited
-        let pin = try key(of: .member).publicKey.pin
+        var own = CARecord.Host.empty
+        own.name = name
+        own.pin = try key(of: .member).publicKey.pin
+        own.administrators = try administrators()
+        own.keyRound = inherited.keyRound
         // Timeline 0 says that this member has not served yet.
+        if record.timeline != 0 { record.doubtListing() }
         record.timeline = 0
         record.sharedHosts = Set(record.sharedHosts + hosts).sorted()
-        record.hosts = [
-            .with {
-                $0.name = name
-                $0.pin = pin
-                $0.keyRound = inherited.keyRound
-            }
-        ]
+        record.remove { !$0.has(key: own.pin) }
+        record.hosts = [own]
         try follow(record)
     }
 
@@ -110,6 +112,47 @@ package struct CAFolder: Sendable {
         return key
     }
 
+    /// The pins of the administrator's key, which is created if it is missing, and of the one that will replace it.
+    package func administrators() throws(CommandError) -> [String] {
+        try ([key(of: .admin)] + nextKeys().keys.dropFirst()).map(\.publicKey.pin)
+    }
+
+    private func nextKeys() throws(CommandError) -> (keys: [PrivateKey], round: UInt64) {
+        let text = String(decoding: try bytes("next.key"), as: UTF8.self)
+        return (PrivateKey.all(pem: text), UInt64(text.prefix { $0 != "\n" }) ?? 0)
+    }
+
+    /// Deletes the keys of a host that was removed, so that it can join with new ones.
+    package func discardKeys() throws(CommandError) {
+        for name in ["next.key", "admin.key", "member.key"] { try remove(name) }
+    }
+
+    /// The endorsements of the member's present key; none if it did not join with that key.
+    package func endorsements() throws(CommandError) -> SignedEndorsements {
+        let stored = SignedEndorsements(
+            text: String(decoding: try bytes("endorsed"), as: UTF8.self))
+        let pin = try key(of: .member).publicKey.pin
+        return stored.verified.last?.subject == pin ? stored : SignedEndorsements(text: "")
+    }
+
+    package func store(_ endorsements: SignedEndorsements) throws(CommandError) {
+        try write("endorsed", endorsements.text)
+    }
+
+    /// The policy by which a member with this folder admits keys.
+    package func policy(of record: CARecord, hasUsers: Bool) -> KeyPolicy {
+        // The keeper reports a key that cannot be read, and a lock-out must not wait for its repair.
+        let own =
+            if case .success(let pins) = Result(catching: administrators) { pins } else {
+                [String]()
+            }
+        var policy = record.policy(hasUsers: hasUsers, own: own)
+        let managed = Certificate.all(pem: record.authorities.map(\.pem).joined())
+        policy.authorities = Set(managed.map(\.keyDigest))
+        policy.guests = Set(Certificate.all(pem: record.guestCAs).map(\.keyDigest))
+        return policy
+    }
+
     /// Whether the administrator's key is newer than its certificate, as it is for a moment during a rotation.
     package var isReplacingAdministrator: Bool {
         guard case .success(let key) = Result(catching: { try PrivateKey(in: keyFile(of: .admin)) })
@@ -125,21 +168,22 @@ package struct CAFolder: Sendable {
         -> (current: String, next: NextKey?)?
     {
         let current = try key(of: .member).publicKey.pin
-        let text = String(decoding: try bytes("next.key"), as: UTF8.self)
-        let stored = PrivateKey.all(pem: text).first
-        let round = UInt64(text.prefix { $0 != "\n" }) ?? 0
+        let (keys, round) = try nextKeys()
+        let stored = keys.first
         let next = stored.map { NextKey(pin: $0.publicKey.pin, round: round) }
         switch record.step(withKey: current, next: next) {
         case .none: return (current, next)
         case .stranger: return nil
         case .create:
             let key = try refusingOnError { try PrivateKey() }
-            try write("next.key", "\(record.keyRound)\n\(key.pem)")
+            let administrator = try refusingOnError { try PrivateKey() }
+            try write("next.key", "\(record.keyRound)\n\(key.pem)\(administrator.pem)")
             return (current, NextKey(pin: key.publicKey.pin, round: record.keyRound))
         case .adopt:
             guard let stored else { return nil }
             // The administrator's key is first, because only next.key shows that the step is unfinished.
-            try write("admin.key", try refusingOnError { try PrivateKey() }.pem)
+            let administrator = try refusingOnError { try keys.dropFirst().first ?? PrivateKey() }
+            try write("admin.key", administrator.pem)
             try write("member.key", stored.pem)
             try refusingOnError { try disk.remove("\(path)/next.key") }
             return (stored.publicKey.pin, nil)

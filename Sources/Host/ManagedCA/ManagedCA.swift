@@ -78,19 +78,21 @@ package struct ManagedCA {
         // The certificate of a former key passes on its hosts, but one that was copied from another member does not.
         let old = readableCertificates(in: folder.certificateFile(of: holder)).first
             .flatMap { $0.belongs(to: key) || $0.commonName == name ? $0 : nil }
+        let comment = holder == .member ? try folder.endorsements().text : ""
         if let old, old.belongs(to: key), old.isSigned(by: certificate),
-            hosts.allSatisfy(old.isFor),
+            hosts.allSatisfy(old.isFor), comment.isEmpty || old.comment == comment,
             now < Self.renewalTime(of: old)
         {
             return (old, false)
         }
         let all = (old?.hosts ?? []) + hosts.filter { old?.isFor($0) != true }
         let end = max(now, Self.earliestPlausibleTime) + Self.lifetimeSeconds
-        let request = CertificateRequest(
+        var request = CertificateRequest(
             commonName: name,
             purpose: holder == .admin ? .client : .member(hosts: Set(all).sorted()),
             notBefore: min(Self.epoch, old?.notBefore ?? .max),
             notAfter: max(end, old?.notAfter ?? 0))
+        request.comment = comment
         let new = try sign(request, for: key.publicKey)
         try folder.write("\(holder.rawValue).pem", new.pem)
         return (new, true)

@@ -73,7 +73,7 @@ extension Method {
         case .authStatus, .authenticate: AccessRule(requirement: .nothing, stage: .onArrival)
         case .healthCheck, .healthWatch, .healthList:
             AccessRule(requirement: .nothing, stage: .onArrival)
-        // The service decides by the certificate, whether or not authentication is enabled.
+        // The certificate decides, whether or not authentication is enabled (Method+Rights.swift).
         case .ca: AccessRule(requirement: .nothing, stage: .onArrival)
         // These are built from other RPCs, each of which is checked with the caller's credentials.
         case .lock, .unlock, .campaign, .proclaim, .leader, .observe, .resign:

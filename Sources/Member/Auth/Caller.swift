@@ -2,25 +2,43 @@
 // Belongs here: plain values. Never here: authentication (LoopAuth.swift), authorization (AccessTable.swift).
 // Source: Rules.md G10, A13; RequestHeader.username and auth_revision of etcd's raft_internal.proto.
 
+package import Calls
+
 /// The credentials that a call presents.
 package struct Credentials: Equatable, Sendable {
     /// The token in the call's metadata, if any.
     package var token: String?
     /// The common name of the client's verified certificate, if certificate authentication is enabled.
     package var commonName: String?
+    /// Whether the connection has a verified certificate, even if that names no user.
+    package private(set) var hasCertificate = false
     /// Whether that certificate is from another CA than the managed one, and so names only a user.
-    package var isGuest = false
+    package private(set) var isGuest = false
+    /// What that certificate allows; only a member with a managed CA checks this.
+    package private(set) var rights = Rights.application
     /// A user that this member acts as, without a token, to clean up after that user's call; clients cannot set it.
     package var formerUser: String?
 
-    package init(
-        token: String? = nil, commonName: String? = nil, isGuest: Bool = false,
-        formerUser: String? = nil
-    ) {
-        self.isGuest = isGuest
+    package init(token: String? = nil, commonName: String? = nil, formerUser: String? = nil) {
         self.token = token
         self.commonName = commonName
         self.formerUser = formerUser
+    }
+
+    /// The credentials of a connection; the caller decides whether its certificate names a user.
+    package init(of peer: PeerInfo, token: String? = nil, commonName: String? = nil) {
+        self.init(token: token, commonName: commonName)
+        hasCertificate = peer.hasCertificate
+        isGuest = peer.isGuest
+        rights = peer.rights
+    }
+
+    /// The same connection with another login.
+    package func naming(token: String?, commonName: String? = nil) -> Credentials {
+        var credentials = self
+        credentials.token = token
+        credentials.commonName = commonName
+        return credentials
     }
 }
 

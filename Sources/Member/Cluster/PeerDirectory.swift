@@ -290,22 +290,28 @@ package final class PeerDirectory {
                 "its certificate is for none of the hosts at which others reach member \(id): "
                     + urls.joined(separator: ", "))
         }
-        let format = status.published.format
-        guard PeerFrame.newestFormat(ofVersion: hello.newestVersion) >= format else {
-            return .refuse(
-                .versionMismatch,
-                "member \(id) runs a release that cannot read this cluster's format \(format): upgrade it, "
-                    + "or lower the format with \"martlet format\"")
-        }
-        guard hello.newestVersion >= PeerFrame.encryptsBackups || !status.settings.requiresKey
-        else {
-            return .refuse(
-                .versionMismatch,
-                "member \(id) runs a release that would write plain backups: upgrade it, or run "
-                    + "\"martlet backup encrypt --off\"")
+        if let text = releaseRefusal(ofVersion: hello.newestVersion) {
+            return .refuse(.versionMismatch, "member \(id) runs a release that \(text)")
         }
         if hasNewURL { addProvisionalPeer(hello) }
         return .accept
+    }
+
+    /// What is wrong with a release that speaks at most this protocol version; nil if it can be a member.
+    private func releaseRefusal(ofVersion version: UInt16) -> String? {
+        let format = status.published.format
+        if PeerFrame.newestFormat(ofVersion: version) < format {
+            return
+                "cannot read this cluster's format \(format): upgrade it, or lower the format with "
+                + "\"martlet format\""
+        }
+        if version < PeerFrame.encryptsBackups, status.settings.requiresKey {
+            return "would write plain backups: upgrade it, or run \"martlet backup encrypt --off\""
+        }
+        if version < PeerFrame.listsKeys, status.settings.listsKeys {
+            return "would let applications and removed hosts administer the cluster: upgrade it"
+        }
+        return nil
     }
 
     /// The refusal message if the hello is from a removed member, even if it is addressed to another member; else nil.

@@ -23,6 +23,8 @@ package enum PeerFrame: UInt8 {
     package static let forwardTakesBeacons: UInt16 = 10
     /// The first protocol version whose members can encrypt backups.
     static let encryptsBackups: UInt16 = 10
+    /// The first protocol version whose members have `ClusterVersion.listsKeys`.
+    static let listsKeys: UInt16 = 11
 
     /// The newest store format that a member with this protocol version can read.
     package static func newestFormat(ofVersion version: UInt16) -> StoreFormat {

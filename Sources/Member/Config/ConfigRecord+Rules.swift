@@ -31,6 +31,8 @@ extension ConfigRecord {
         return nil
     }
 
+    package static let auditLogUnsupported =
+        "audit-log needs release 0.13.0 on all members: start or upgrade the others"
     package static let overtaken = "another change of the settings came in between: try again"
 
     /// The members that have not accepted the proposal.
@@ -60,6 +62,11 @@ extension ConfigRecord {
             return
                 "without certificates or users, anybody could redirect the backups, so their settings come only "
                 + "from flags: see Settings.md"
+        }
+        guard isVerified || change.values[.auditLog] == values[.auditLog] else {
+            return
+                "without certificates or users, anybody could turn the audit log off, so it comes only from "
+                + "--martlet-audit-log: see Settings.md"
         }
         if needsAllMembers(change) { proposal = change } else { commit(change) }
         return nil

@@ -46,6 +46,11 @@ extension Executor {
     func run(_ request: ConfigRequest) throws(RequestFailure) -> [UInt8] {
         var before: ConfigRecord = .empty
         var refusal: String? = nil
+        let hasAuditLog = request.action == .propose && request.change.values[.auditLog] != nil
+        let version = try clusterVersion(records: hasAuditLog)
+        if hasAuditLog, version < .listsKeys {
+            return ConfigResponse.with { $0.refusal = ConfigRecord.auditLogUnsupported }.encoded()
+        }
         let record = try changeConfig {
             before = $0
             refusal = $0.apply(request, members: members.map(\.id))
@@ -55,6 +60,7 @@ extension Executor {
         return ConfigResponse.with {
             $0.record = record
             $0.flagBucket = request.flagBucket
+            $0.clusterVersion = version.rawValue
             $0.members = members.map(WireMember.init)
         }.encoded()
     }

@@ -9,6 +9,7 @@ package final class SettingsStatus: Sendable {
     /// Negative if the flag decides.
     private let atomicQuota = Atomic<Int64>(-1)
     private let atomicRequiresKey = Atomic<Bool>(false)
+    private let atomicListsKeys = Atomic<Bool>(false)
     private let lockedCompaction = Mutex<AutoCompaction?>(nil)
     private let lockedLocation = Mutex("")
 
@@ -30,6 +31,12 @@ package final class SettingsStatus: Sendable {
 
     /// Empty without continuous backup.
     package var archiveLocation: String { lockedLocation.withLock { $0 } }
+
+    /// Whether a managed CA admits keys by list, which a member of an older release would not do.
+    package var listsKeys: Bool {
+        get { atomicListsKeys.load(ordering: .relaxed) }
+        set { atomicListsKeys.store(newValue, ordering: .relaxed) }
+    }
 
     /// Whether no member may write plain backups.
     var requiresKey: Bool { atomicRequiresKey.load(ordering: .relaxed) }

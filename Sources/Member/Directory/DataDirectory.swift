@@ -244,10 +244,12 @@ package struct DataDirectory {
         try removeIdentity()
     }
 
-    /// Durably sets `StoredIdentity.encryptsBackups`.
-    package func markEncryption(_ isOn: Bool) throws(StorageError) {
-        guard var identity = try identity(), identity.encryptsBackups != isOn else { return }
-        identity.encryptsBackups = isOn
+    /// Durably sets one of the marks that keep older releases from starting.
+    package func set(_ mark: WritableKeyPath<StoredIdentity, Bool>, to isOn: Bool)
+        throws(StorageError)
+    {
+        guard var identity = try identity(), identity[keyPath: mark] != isOn else { return }
+        identity[keyPath: mark] = isOn
         do throws(DiskError) {
             try disk.replace(identityPath, with: identity.text)
         } catch {

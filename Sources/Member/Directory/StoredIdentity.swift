@@ -21,7 +21,12 @@ package struct StoredIdentity: Equatable, Sendable {
     /// Whether the file has `encryptionLine`, which makes releases that would write plain backups refuse to start.
     package var encryptsBackups = false
 
-    /// Part of the file format: every release compares the whole text.
+    /// Whether the file has `listingLine`, which stops releases that would admit any key of a managed CA.
+    package var listsKeys = false
+
+    /// These lines are part of the file format: every release compares the whole text.
+    private static let listingLine =
+        "keys are admitted by list, so releases before 0.13.0 must not run this member: see Upgrade.md"
     private static let encryptionLine =
         "backups are encrypted, so releases before 0.11.0 must not run this member: see Upgrade.md"
 
@@ -44,7 +49,9 @@ package struct StoredIdentity: Equatable, Sendable {
         else { return nil }
         identity = Identity(clusterID: cluster, memberID: member)
         encryptsBackups = lines.contains(Self.encryptionLine[...])
-        for line in lines.dropFirst(3) where line != Self.encryptionLine {
+        listsKeys = lines.contains(Self.listingLine[...])
+        for line in lines.dropFirst(3) where line != Self.encryptionLine && line != Self.listingLine
+        {
             guard let (word, row) = Self.member(line) else { return nil }
             switch word {
             case "founder": initialMembers.append(row)
@@ -73,6 +80,7 @@ package struct StoredIdentity: Equatable, Sendable {
                 "cluster \(identity.clusterID.idText)",
             ] + initialMembers.map { Self.line("founder", $0) }
             + peers.map { Self.line("peer", $0) } + (encryptsBackups ? [Self.encryptionLine] : [])
+            + (listsKeys ? [Self.listingLine] : [])
         return lines.map { $0 + "\n" }.joined()
     }
 

@@ -20,6 +20,7 @@ package struct HealthBeacon: WireMessage, Hashable {
     var failureDomain = ""
     /// Whether the sender, as the leader, would finish a joint change of the voters.
     var swapsJointly = false
+    var version = ClusterVersion.unannounced
 
     package static var empty: Self { Self() }
 
@@ -35,6 +36,7 @@ package struct HealthBeacon: WireMessage, Hashable {
             case 7: voting = VotingPolicy(rawValue: try reader.uint64(field)) ?? .fixed
             case 8: failureDomain = try reader.string(field)
             case 9: swapsJointly = try reader.bool(field)
+            case 10: version = ClusterVersion(rawValue: try reader.uint64(field))
             default: try reader.skip(field)
             }
             guard max(heard.count, reached.count) <= Membership.membersMax else {
@@ -53,5 +55,6 @@ package struct HealthBeacon: WireMessage, Hashable {
         writer.uint64(7, voting.rawValue)
         writer.string(8, failureDomain)
         writer.bool(9, swapsJointly)
+        writer.uint64(10, version.rawValue)
     }
 }

@@ -260,7 +260,7 @@ final class HealthMonitor: ReplicaPart {
             incarnation: status.replica.incarnation, applied: lastBeacon.content.applied,
             heard: members { $0.isHeard(at: time) }, reached: reached,
             voting: settings.voting, failureDomain: settings.failureDomain,
-            swapsJointly: settings.swapsJointly)
+            swapsJointly: settings.swapsJointly, version: .current)
         guard beacon != lastBeacon.content || now.since(lastBeacon.time) >= HealthLimits.beacon
         else { return }
         beacon.applied = status.published.applied

@@ -48,6 +48,9 @@ extension Replica {
         executor.clusterView = { [unowned self] in members.clusterView }
         executor.dueVoteChange = { [unowned self] in takeVoteChange() }
         executor.neverVotes = votes.neverVotes
+        executor.announcedVersion = { [monitor] in
+            monitor[$0]?.freshBeacon(at: monitor.time)?.version
+        }
         executor.isAnyDiskNearlyFull = { [unowned self] in
             resources.diskSpace.isAnyNearlyFull(of: $0)
         }

@@ -22,6 +22,12 @@
         case keysNotAwaited
         /// A key that was locked out returns when an older copy of the record is restored.
         case lockOutForgotten
+        /// A member that has missed a join refuses the new host, with which it may have to form a quorum.
+        case endorsementsIgnored
+        /// The keys of a removed host are not recorded, so an unconfirmed list admits them.
+        case removedKeysForgotten
+        /// A restored record refuses the applications that it lacks.
+        case restoreStaysConfirmed
 
         // Set before a run begins, in a process that runs nothing else.
         package nonisolated(unsafe) static var planted: CABug?

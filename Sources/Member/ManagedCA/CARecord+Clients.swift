@@ -1,14 +1,15 @@
 // CARecord+Clients.swift: the keys of applications, from their first certificate until after their withdrawal.
-// Belongs here: who may renew, and who is refused. Never here: users (Executor+CA.swift), connections
-// (ClientCertificates.swift).
-// Invariant: only a key that the record lists as withdrawn is refused, because a restored record may lack others.
+// Belongs here: who may renew, and when a key is locked out. Never here: users (Executor+CA.swift), who may connect
+// (CARecord+Admission.swift).
 
+internal import Calls
 package import Etcd
 internal import Formatting
 
 extension CARecord {
     package static let clientsMax = 500
     package static let withdrawnMax = 1000
+    package static let overlapSecondsMax: Int64 = 90 * 86_400
 
     mutating func record(_ request: CARequest) throws(CARefusal) {
         var client = request.client
@@ -24,12 +25,14 @@ extension CARecord {
         }
         guard known == nil || known?.pin == client.pin else {
             throw CARefusal(
-                "\(client.name) already has a certificate. Copy its folder, choose another name, or first run "
-                    + "\"martlet ca withdraw \(client.name)\"")
+                "\(client.name) already has a certificate. Copy its folder, or choose another name. To replace it, "
+                    + "first run \"martlet ca withdraw \(client.name)\", which locks the present key out"
+            )
         }
         guard client.issuer == clientIssuer?.pin,
             isNew || client.lifetimeSeconds == known?.lifetimeSeconds
         else { throw CARefusal("the member that was asked is lagging", isTransient: true) }
+        client.grant = if let known { known.grant } else { try grant(for: request) }
         let hash = request.passwordHash
         client.passwordDigest =
             known?.passwordDigest ?? (hash.isEmpty ? "" : JoinToken.digest(of: hash))
@@ -46,6 +49,15 @@ extension CARecord {
         }
     }
 
+    private func grant(for request: CARequest) throws(CARefusal) -> Int32 {
+        guard let rights = request.grant == 0 ? .application : Rights(rawValue: request.grant),
+            rights < .administrator
+        else { throw CARefusal("there is no such grant") }
+        if rights == .operator { try checkListsKeys(for: "--grant=operator") }
+        // A leader of 0.12.0 would drop the grant.
+        return listing == .unused ? 0 : rights.rawValue
+    }
+
     /// Refuses a name whose withdrawn key still acts as its user; a successor would cut that key off without notice.
     func checkHasNoUser(_ name: String, now: Int64) throws(CARefusal) {
         guard
@@ -54,8 +66,8 @@ extension CARecord {
             })
         else { return }
         throw CARefusal(
-            "the withdrawn certificate of \(name) acts as that user until \(Units.time(seconds: former.expires)). "
-                + "Lock it out first with \"martlet ca withdraw \(name) --now\". To replace a key without an outage, "
+            "the withdrawn certificate of \(name) acts as that user until \(Units.time(seconds: former.end)). "
+                + "Lock it out first with \"martlet ca withdraw \(name)\". To replace a key without an outage, "
                 + "choose another name")
     }
 
@@ -63,13 +75,25 @@ extension CARecord {
     mutating func withdraw(_ request: CARequest) throws(CARefusal) {
         let pins = keys(named: request.name).map(\.pin)
         guard !pins.isEmpty else {
-            throw CARefusal("there is no such client: see \"martlet ca status\"")
+            throw CARefusal(
+                (hosts + removed).contains { $0.name == request.name }
+                    ? "\(request.name) is a host: remove its member, and use no --overlap"
+                    : "there is no such client: see \"martlet ca status\"")
+        }
+        if request.action == .withdraw {
+            guard (1...Self.overlapSecondsMax).contains(request.seconds) else {
+                throw CARefusal("a withdrawal needs a deadline: add --now")
+            }
+            try checkListsKeys(for: "--overlap")
         }
         withdrawn += clients.filter { pins.contains($0.pin) }
         clients.removeAll { pins.contains($0.pin) }
-        for index in withdrawn.indices
-        where request.action == .lockOut && pins.contains(withdrawn[index].pin) {
-            withdrawn[index].isLockedOut = true
+        for index in withdrawn.indices where pins.contains(withdrawn[index].pin) {
+            if request.action == .lockOut {
+                withdrawn[index].isLockedOut = true
+            } else {
+                withdrawn[index].shorten(to: request.now + request.seconds)
+            }
         }
         while withdrawn.count > Self.withdrawnMax,
             let index = withdrawn.firstIndex(where: { !isLive($0, now: request.now) })
@@ -81,6 +105,22 @@ extension CARecord {
         guard withdrawn.count <= limit else {
             throw CARefusal(
                 "\(Self.withdrawnMax) withdrawn certificates are still valid: rotate the CA")
+        }
+    }
+
+    /// Locks out the withdrawn keys whose overlap has ended.
+    package mutating func endOverlaps(now: Int64) {
+        for index in withdrawn.indices where (1...max(1, now)).contains(withdrawn[index].deadline) {
+            withdrawn[index].isLockedOut = true
+        }
+    }
+
+    /// The withdrawn keys that still work, and have no deadline; only 0.12.0 has withdrawn keys in that way.
+    package func unboundedWithdrawals(hasUsers: Bool, now: Int64) -> [Client] {
+        let refused = refusedKeys(hasUsers: hasUsers)
+        // A rotation withdraws the administrator of `martlet init`, whose key ends with the old CA.
+        return liveWithdrawn(now: now).filter {
+            $0.deadline == 0 && !refused.contains($0.pin) && $0.name != Self.administrator
         }
     }
 
@@ -109,12 +149,18 @@ extension CARecord {
     }
 
     /// Adds what another copy still has after a restore, or a leader of an older release, has dropped it.
-    package mutating func keep(from copy: CARecord, now: Int64) {
+    ///
+    /// - Parameter members: their names; empty if they are not known.
+    package mutating func keep(from copy: CARecord, members: [String] = [], now: Int64) {
         if sharedHosts.isEmpty { sharedHosts = copy.sharedHosts }
+        if listing == .unused, copy.listing != .unused { listing = .unconfirmed }
+        keepRemovals(of: copy, members: members)
         for client in copy.clients where !client.passwordDigest.isEmpty || !client.guestCA.isEmpty {
             guard let index = clients.firstIndex(where: { $0.pin == client.pin }) else { continue }
             clients[index].passwordDigest = client.passwordDigest
             clients[index].guestCA = client.guestCA
+            guard let revocations = client.revocations else { continue }
+            clients[index].revocations = clients[index].revocations.adding(revocations)
         }
         let others = copy.withdrawn
         #if SIMULATION
@@ -133,10 +179,21 @@ extension CARecord {
             }
             if other.isLockedOut { withdrawn[index].isLockedOut = true }
             if other.isSuperseded { withdrawn[index].isSuperseded = true }
+            if other.deadline > 0 { withdrawn[index].shorten(to: other.deadline) }
         }
         for index in withdrawn.indices
         where clients.contains(where: { $0.name == withdrawn[index].name }) {
             withdrawn[index].isSuperseded = true
         }
+    }
+}
+
+extension CARecord.Client {
+    /// When its certificate stops working, unless it is renewed or locked out before.
+    package var end: Int64 { deadline > 0 ? min(deadline, expires) : expires }
+
+    /// An overlap is never extended, because members lock a key out by their own copies of the record.
+    fileprivate mutating func shorten(to time: Int64) {
+        deadline = deadline > 0 ? min(deadline, time) : time
     }
 }

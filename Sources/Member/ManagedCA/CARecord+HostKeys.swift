@@ -52,10 +52,13 @@ extension CARecord {
     }
 
     /// What a host reports once it has stored this record, and has the keys of its CAs.
-    package func report(of name: String, withKey current: String, next: NextKey?) -> Host {
+    package func report(
+        of name: String, withKey current: String, next: NextKey?, administrators: [String]
+    ) -> Host {
         .with {
             $0.name = name
             $0.pin = current
+            $0.administrators = administrators
             $0.holds = authorities.map(\.pin)
             $0.issuer = memberIssuer?.pin ?? ""
             $0.successor = next?.pin ?? ""
@@ -72,6 +75,7 @@ extension CARecord {
             host.holds = report.holds
             host.issuer = report.issuer
             host.knows = report.knows
+            host.administrators = report.administrators
             if report.pin == host.successor {
                 host.pin = report.pin
                 host.successor = ""

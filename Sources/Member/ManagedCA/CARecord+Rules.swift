@@ -1,6 +1,7 @@
 // CARecord+Rules.swift: how requests change the record of a managed CA.
 // Belongs here: tokens, hosts and the phases of a rotation. Never here: applications (CARecord+Clients.swift), the
-// replacement of hosts' keys (CARecord+HostKeys.swift), tables and membership changes (Executor+CA.swift).
+// replacement of hosts' keys (CARecord+HostKeys.swift), who may connect (CARecord+Admission.swift), tables and
+// membership changes (Executor+CA.swift).
 
 package import Etcd
 internal import Formatting
@@ -9,6 +10,7 @@ internal import Formatting
 package struct CARefusal: Error, Equatable {
     package let text: String
     let isTransient: Bool
+    var needsNewKeys = false
 
     package init(_ text: String, isTransient: Bool = false) {
         self.text = text
@@ -22,9 +24,15 @@ extension CARecord {
 
     /// Applies a request; the caller discards the record after a refusal.
     ///
-    /// - Parameter members: the names of the members once the request has been executed.
-    package mutating func apply(_ request: CARequest, members: [String]) throws(CARefusal) {
-        if request.action == .seed { return seed(request.record, now: request.now) }
+    /// - Parameters:
+    ///   - members: the names of the members once the request has been executed.
+    ///   - version: the recorded cluster version.
+    package mutating func apply(
+        _ request: CARequest, members: [String], version: ClusterVersion = .current
+    ) throws(CARefusal) {
+        if request.action == .seed {
+            return seed(request.record, members: members, now: request.now)
+        }
         guard request.action == .read || !isEmpty else {
             // A member that has just started for the first time, or after a restore, is about to seed the record.
             throw CARefusal(
@@ -41,17 +49,28 @@ extension CARecord {
             tokens.removeAll { $0.id == request.name }
         case .admit: try admit(request, members: members)
         case .issue, .renew: try record(request)
+        case .lockOut where isAbsentHost(request.name, members: members):
+            forget { $0.name == request.name }
         case .withdraw, .lockOut: try withdraw(request)
         case .replaceKeys:
             forget { !members.contains($0.name) }
             beginKeyRound(now: request.now)
         case .rotate: try rotate(request, members: members)
         case .confirmClients: try confirmClients(now: request.now)
-        case .acknowledge: hosts = hosts(after: request.host)
+        case .acknowledge:
+            acknowledge(request.host)
+            beginListing(members: members, version: version)
+        case .confirmKeys: try confirmKeys(request, members: members)
+        case .confirmWiped: try confirmWiped(request.name, members: members)
         default: return
         }
         advance(members: members)
-        if lasting != before.lasting { generation += 1 }
+        guard lasting != before.lasting else { return }
+        generation += 1
+        // Endorsements are compared by generation, so the values that matter to them must not repeat after a restore.
+        if request.action == .admit || request.action == .confirmKeys {
+            generation = max(generation, UInt64(clamping: request.now))
+        }
     }
 
     /// What a seed could lose; tokens, acknowledgements and routine renewals must not keep a newer copy from winning.
@@ -61,7 +80,10 @@ extension CARecord {
             copy.hosts[index].holds = []
             copy.hosts[index].issuer = ""
             copy.hosts[index].knows = []
+            copy.hosts[index].administrators = []
         }
+        copy.replacedKeys = []
+        if listing == .unused { copy.listing = .unconfirmed }
         for index in clients.indices { copy.clients[index].expires = 0 }
         return copy
     }
@@ -71,8 +93,8 @@ extension CARecord {
         generation == seededGeneration && copy.generation > generation && !copy.isEmpty
     }
 
-    /// No copy, however old or new, takes a withdrawal back.
-    private mutating func seed(_ copy: CARecord, now: Int64) {
+    /// No copy, however old or new, takes a withdrawal or a removal back.
+    private mutating func seed(_ copy: CARecord, members: [String], now: Int64) {
         let former = self
         if accepts(seed: copy) {
             self = copy.withoutTokens
@@ -81,10 +103,12 @@ extension CARecord {
             #endif
             timeline = former.timeline
             seededGeneration = copy.generation
+            // Only the copy from which a new cluster starts has no timeline.
+            if copy.timeline != 0, copy.timeline != timeline { doubtListing() }
         }
         guard !isEmpty else { return }
-        keep(from: former, now: now)
-        keep(from: copy, now: now)
+        keep(from: former, members: members, now: now)
+        keep(from: copy, members: members, now: now)
     }
 
     // MARK: tokens and hosts
@@ -139,6 +163,7 @@ extension CARecord {
     private mutating func admit(_ request: CARequest, members: [String]) throws(CARefusal) {
         let index = try checkToken(of: request)
         var joiner = request.host
+        try checkKeys(ofJoiner: joiner)
         // A host that joins during a rotation may bring a key from before it.
         if phase == .steady { joiner.keyRound = keyRound }
         if !isRepeated(request) {
@@ -174,13 +199,13 @@ extension CARecord {
         generation += 1
     }
 
-    private mutating func forget(where isGone: (Host) -> Bool) {
+    mutating func forget(where isGone: (Host) -> Bool) {
         let names = hosts.filter(isGone).map(\.name)
         guard !names.isEmpty else { return }
-        hosts.removeAll(where: isGone)
+        remove(hostsWhere: isGone)
         for index in authorities.indices {
-            let earlier = authorities[index].exposedTo.filter { !names.contains($0) }
-            authorities[index].exposedTo = (earlier + names).suffix(ClusterLimits.membersMax)
+            authorities[index].exposedTo = (authorities[index].exposedTo + names)
+                .suffix(Self.removedMax)
         }
         // The only copy of the new key may have left with that host.
         if phase == .trusting, let new = authorities.last?.pin,
@@ -193,8 +218,7 @@ extension CARecord {
 
     /// The hosts that have had the newest CA's key and are no members, such as those that a recovery has dropped.
     package func exposed(members: [String]) -> [String] {
-        let absent = hosts.map(\.name).filter { !members.isEmpty && !members.contains($0) }
-        return Set((authorities.last?.exposedTo ?? []) + absent).sorted()
+        ((authorities.last?.exposedTo ?? []) + absentHosts(members: members)).sorted()
     }
 
     // MARK: rotation
@@ -234,7 +258,7 @@ extension CARecord {
     /// What the clients of a migrated etcd need before a rotation ends.
     package static let guestAdvice =
         "Clients with a certificate from etcd's CA need one from \"martlet ca issue\"; then run "
-        + "\"martlet ca withdraw \(guestName) --now\""
+        + "\"martlet ca withdraw \(guestName)\""
 
     private mutating func confirmClients(now: Int64) throws(CARefusal) {
         guard phase != .trusting else {

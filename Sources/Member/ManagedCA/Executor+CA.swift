@@ -35,6 +35,7 @@ extension Executor {
         var record = stored
         var replaced: MemberRow?
         var userChanges: [AuthCommand] = []
+        let version = try clusterVersion(records: request.action == .acknowledge)
         do throws(CARefusal) {
             if request.action == .admit {
                 // Without a valid token, the sender must learn nothing about the members.
@@ -45,7 +46,7 @@ extension Executor {
             if request.action == .issue, auth.isEnabled {
                 try stored.checkHasNoUser(request.client.name, now: request.now)
             }
-            try record.apply(request, members: staying)
+            try record.apply(request, members: staying, version: version)
             userChanges = request.action == .read ? [] : changesForPasswords(in: record)
             if request.action == .issue, !request.prefix.isEmpty {
                 userChanges += try changesForUser(request)
@@ -54,6 +55,7 @@ extension Executor {
             return CAResponse.with {
                 $0.refusal = error.text
                 $0.isTransient = error.isTransient
+                $0.needsNewKeys = error.needsNewKeys
             }.encoded()
         }
         if request.action == .admit, let text = try sizeRefusal(request, without: replaced) {
@@ -72,6 +74,7 @@ extension Executor {
                 request.action == .renew ? .with { $0.authorities = record.authorities } : record
             $0.members = members.map(WireMember.init)
             $0.certificate = request.certificate
+            $0.hasUsers = auth.isEnabled
         }.encoded()
     }
 

@@ -41,6 +41,16 @@ extension Executor {
         try admit(cost: changes.reduce(0) { $0 + Int64($1.byteCount) })
     }
 
+    private func endCopy(at revision: Int64, of clusterID: UInt64) throws(StorageError) {
+        try jump(to: revision)
+        if compacted > 0 { try restartCompaction() }
+        standby.enter(.following)
+        if standby.sourceClusterID != clusterID { standby.memberURLs = [] }
+        standby.sourceClusterID = clusterID
+        standby.sourceTerm = 0
+        standby.sourceIndex = 0
+    }
+
     private func apply(_ change: StandbyCommand.Change) throws(StorageError) -> [UInt8] {
         switch change {
         case .events: preconditionFailure("events can be refused, so `run` applies them")
@@ -58,14 +68,7 @@ extension Executor {
             try quotas.restart()
             return isEmpty ? [] : [1]
         case .rows(let changes): try insert(changes)
-        case .endCopy(let revision, let clusterID):
-            try jump(to: revision)
-            if compacted > 0 { try restartCompaction() }
-            standby.enter(.following)
-            if standby.sourceClusterID != clusterID { standby.memberURLs = [] }
-            standby.sourceClusterID = clusterID
-            standby.sourceTerm = 0
-            standby.sourceIndex = 0
+        case .endCopy(let revision, let clusterID): try endCopy(at: revision, of: clusterID)
         case .leases(let rows, let removed):
             for row in rows { try store(row) }
             for id in removed { try removeIfUnused(lease: id) }
@@ -86,6 +89,8 @@ extension Executor {
             standby.comparedSecond = second
             standby.needsComparison = false
         case .members(let urls): standby.memberURLs = urls
+        case .sourceNeedsCertificate(let isNeeded): standby.sourceNeedsCertificate = isNeeded
+        case .sourceNeedsLogin(let isNeeded): standby.sourceNeedsLogin = isNeeded
         case .reachability(let isReached):
             standby.unreachableTerm = isReached ? 0 : batch.term.rawValue
             standby.volunteer = 0

@@ -188,12 +188,18 @@ extension Executor {
         let connection = keys.reader.connection
         guard let parent = try StoreTimeline(storedOn: connection) else { return }
         let config = try ConfigRecord(storedOn: connection)
+        var ca = try CARecord(storedOn: connection)
         let seed = randomID()
         try parent.recordAsParent(at: keys.revision, on: connection)
         try meta.set(.timelineSeed, to: seed)
         // Nothing was restored or cloned, so the backup settings stay in force.
         if config.generation > 0 {
             try config.continued(by: StoreTimeline.id(ofIncarnation: seed)).write(on: connection)
+        }
+        // For the same reason, the list of keys stays complete.
+        if !ca.isEmpty {
+            ca.timeline = StoreTimeline.id(ofIncarnation: seed)
+            try meta.set(.managedCA, to: ca.encoded())
         }
         standby.timelineIndex = batch.logIndex.rawValue
     }

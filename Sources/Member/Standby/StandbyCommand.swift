@@ -64,6 +64,9 @@ package struct StandbyCommand: Sendable {
         /// Records that all keys equal the source's.
         case compared(second: Int64)
         case members([String])
+        /// These record what the source has been proved to demand of its clients.
+        case sourceNeedsCertificate(Bool)
+        case sourceNeedsLogin(Bool)
         /// Records whether this leader reaches the source, and forgets any volunteer.
         case reachability(Bool)
         case largestWrite(bytes: Int64, puts: Int64)

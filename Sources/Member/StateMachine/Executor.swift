@@ -107,6 +107,8 @@ package final class Executor {
     ///
     /// The default reports no reachable peer, so that risky changes are refused.
     var clusterView: () -> ClusterView = { ClusterView() }
+    /// The version that another member has recently announced; nil if it has not been heard.
+    var announcedVersion: (MemberID) -> ClusterVersion? = { _ in nil }
     var dueVoteChange: () -> VoteChange? = { nil }
     var neverVotes: (MemberID) -> Bool = { _ in false }
     var compaction: CompactionMark

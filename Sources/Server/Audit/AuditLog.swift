@@ -5,31 +5,61 @@ internal import Machine
 internal import Member
 internal import Settings
 internal import Storage
+internal import Synchronization
 
 /// The audit log of the process; any thread may write.
 final class AuditLog: Sendable {
     /// The buffer limit: about 30,000 lines of 300 bytes.
     static let waitingBytesMax = 8 << 20
 
-    private let writer: LineWriter
+    private struct State {
+        var output: LogOutput?
+        var writer: LineWriter?
+        /// The lines that earlier writers have lost.
+        var droppedLines: UInt64 = 0
+    }
+
+    private let state = Mutex(State())
+    private let hasWriter = Atomic(false)
+    private let rotation: Rotation
     private let failed: @Sendable (String) -> Void
 
-    /// Opens the output and starts the writer thread; creates the file's directory if it is missing.
-    ///
-    /// - Parameter failed: called on any thread with the reason for lost lines, once per outage.
+    /// - Parameters:
+    ///   - output: nil for a log that is off until `follow` turns it on.
+    ///   - failed: called on any thread with the reason for lost lines, once per outage.
     init(
-        _ output: LogOutput, rotation: Rotation, failed: @escaping @Sendable (String) -> Void
+        _ output: LogOutput?, rotation: Rotation, failed: @escaping @Sendable (String) -> Void
     ) throws(FileFailure) {
-        if case .file(let path) = output { try Self.makeDirectory(of: path) }
+        self.rotation = rotation
         self.failed = failed
-        writer = try LineWriter(
-            output, rotation: rotation, waitingBytesMax: Self.waitingBytesMax,
-            makeDropNotice: { count in AuditRecord.missing(count) },
-            failed: { reason in failed("the audit log cannot be written: \(reason)") })
+        try follow(output)
     }
 
     deinit {
-        writer.finish()
+        writer?.finish()
+    }
+
+    var isOn: Bool { hasWriter.load(ordering: .relaxed) }
+
+    private var writer: LineWriter? { state.withLock { $0.writer } }
+
+    /// Opens another output, and creates a file's directory if it is missing; only one thread at a time may call this.
+    func follow(_ output: LogOutput?) throws(FileFailure) {
+        guard output != state.withLock({ $0.output }) else { return }
+        if case .file(let path) = output { try Self.makeDirectory(of: path) }
+        let next = try output.map { [failed] (output) throws(FileFailure) in
+            try LineWriter(
+                output, rotation: rotation, waitingBytesMax: Self.waitingBytesMax,
+                makeDropNotice: { count in AuditRecord.missing(count) },
+                failed: { reason in failed("the audit log cannot be written: \(reason)") })
+        }
+        let former = state.withLock { state in
+            state.output = output
+            state.droppedLines += state.writer?.droppedLines ?? 0
+            return exchange(&state.writer, with: next)
+        }
+        hasWriter.store(next != nil, ordering: .relaxed)
+        former?.finish()
     }
 
     private static func makeDirectory(of path: String) throws(FileFailure) {
@@ -44,26 +74,27 @@ final class AuditLog: Sendable {
     }
 
     /// Lines that did not reach the output since the start.
-    var droppedLines: UInt64 { writer.droppedLines }
+    var droppedLines: UInt64 { state.withLock { $0.droppedLines + ($0.writer?.droppedLines ?? 0) } }
 
     /// Queues a line, which must end with a newline.
     func write(_ line: [UInt8]) {
-        writer.write(line)
+        writer?.write(line)
     }
 
     func leaseExpired(_ expiry: LeaseExpiry) {
-        write(AuditRecord.expired(expiry, at: .now()))
+        if isOn { write(AuditRecord.expired(expiry, at: .now())) }
     }
 
     /// Reopens the file after external log rotation.
     func reopen() {
-        writer.reopen { [failed] reason in
+        writer?.reopen { [failed] reason in
             failed("the audit log cannot be reopened; still writing to the old file: \(reason)")
         }
     }
 
     /// Stops accepting lines and flushes the buffer, waiting at most `nanoseconds`.
     func stop(within nanoseconds: UInt64 = LogLimits.flushTimeoutNanoseconds) {
+        guard let writer else { return }
         writer.finish()
         let deadline = MonotonicClock.nanoseconds + nanoseconds
         guard !writer.waitForEnd(until: deadline) else { return }

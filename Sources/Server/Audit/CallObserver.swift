@@ -3,6 +3,7 @@
 // Source: etcd's --warning-unary-request-duration, whose line "request stats" scripts look for.
 
 internal import Calls
+internal import Diagnostics
 internal import Etcd
 internal import Logging
 internal import Machine
@@ -19,6 +20,8 @@ struct ObserverSettings: Sendable {
     var failedLogins: Counter
     /// The warning that suggests `--martlet-anonymous-status` when Status or MemberList is refused without a login.
     var anonymousStatusWarning: RateLimitedWarning?
+    /// Gets the changes of users and roles.
+    var events: EventJournal?
 }
 
 /// Observes the calls of one event loop; confined to that loop.
@@ -37,21 +40,25 @@ final class CallObserver {
         self.userName = userName
     }
 
+    /// Nil while the audit log is off.
+    private var audit: AuditLog? { settings.audit?.isOn == true ? settings.audit : nil }
+
     /// Logs a request that creates a watch; for other methods, keeps the message to log when the call finishes.
     func received(_ call: any ClientCall, _ method: Method, _ message: [UInt8]) {
-        if settings.audit != nil {
-            // Resolve the user now, because the call itself may invalidate its token.
-            if call.user == nil { call.user = userName(call) }
-            if method.respondsWithWriteRevision { call.work = .auditedWrite(responseNote) }
+        let audit = audit
+        // Resolve the user now, because the call itself may invalidate its token.
+        if audit != nil || method.changesUsers, call.user == nil { call.user = userName(call) }
+        if audit != nil, method.respondsWithWriteRevision {
+            call.work = .auditedWrite(responseNote)
         }
         guard method == .watch else {
             // Keepalives are not charged to a memory account, so do not keep one that unknown fields have inflated.
-            if method.kind != .bidi || settings.audit != nil && message.count <= 256 {
+            if method.kind != .bidi || audit != nil && message.count <= 256 {
                 call.lastMessage = message
             }
             return
         }
-        guard let audit = settings.audit else { return }
+        guard let audit else { return }
         let subject = AuditSubject.fields(of: method, message)
         // Only a request that creates a watch has a subject.
         guard !subject.isEmpty else { return }
@@ -76,7 +83,7 @@ final class CallObserver {
                 ["remote": "\(call.remoteAddress)"], at: Tick(milliseconds: UInt64(now / 1_000_000))
             )
         }
-        if let audit = settings.audit, method != .healthCheck, method != .healthList {
+        if let audit, method != .healthCheck, method != .healthList {
             var record = record(of: call, method)
             record.subject = AuditSubject.fields(of: method, call.lastMessage)
             record.requestBytes = call.receivedBytes
@@ -89,6 +96,9 @@ final class CallObserver {
             }
             record.error = call.finalStatus?.message ?? ""
             audit.write(record.line(at: .now()))
+        }
+        if code == .ok, method.changesUsers, let change = method.userChange(call.lastMessage) {
+            noteAccess(change, by: call.user ?? call.certificateCommonName, at: call.remoteAddress)
         }
         // Report calls are exempt: they wait for unresponsive peers, and their response already names those peers.
         if method.kind == .unary, method != .report, settings.slowNanoseconds > 0,
@@ -103,9 +113,14 @@ final class CallObserver {
         call.lastMessage = []
     }
 
+    /// Records a change of users or roles as an event.
+    func noteAccess(_ change: String, by name: String?, at address: String) {
+        settings.events?.add(.access, of: "", "\(name ?? "a client") at \(address) \(change)")
+    }
+
     /// Writes an audit record for an API v2 request, which has no gRPC method.
     func note(_ record: () -> AuditRecord) {
-        guard let audit = settings.audit else { return }
+        guard let audit else { return }
         audit.write(record().line(at: .now()))
     }
 

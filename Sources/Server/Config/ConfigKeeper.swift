@@ -14,6 +14,7 @@ internal import Offline
 internal import Raft
 internal import Settings
 internal import Storage
+internal import Synchronization
 
 final class ConfigKeeper: @unchecked Sendable {
     // @unchecked Sendable: the variables belong to the thread once it runs.
@@ -35,10 +36,13 @@ final class ConfigKeeper: @unchecked Sendable {
 
     private let directory: DataDirectory
     private let observer: MemberObserver
+    private let audit: AuditLog?
     private var client: BootstrapClient
     private var followed: ClusterRecords.State?
     private var failure = ""
     private var loggedFailure = ""
+    /// Why the audit log cannot be opened, or the downgrade cannot be prevented.
+    private var accessFailure = ""
     private var recovery = RecoveryThread.State()
     private var nextCheck = Tick(milliseconds: 0)
 
@@ -51,7 +55,7 @@ final class ConfigKeeper: @unchecked Sendable {
     /// Applies the settings in the database, as far as that needs no other member.
     init(
         flags: Configuration, directory: DataDirectory, backups: Backups, ca: CAKeeper?,
-        standby: StandbyThread, client: BootstrapClient, observer: MemberObserver
+        standby: StandbyThread, client: BootstrapClient, observer: MemberObserver, audit: AuditLog?
     ) {
         self.flags = flags
         self.directory = directory
@@ -66,6 +70,7 @@ final class ConfigKeeper: @unchecked Sendable {
         logger = backups.logger
         self.client = client
         self.observer = observer
+        self.audit = audit
         self.client.failureLevel = .debug
         self.client.stopping = worker.stopping
         backups.recoveryChanged = worker.wake
@@ -105,7 +110,8 @@ final class ConfigKeeper: @unchecked Sendable {
         guard record.proposal.id == 0, record.timeline != 0, inbox.status.replica.incarnation != 0
         else { return 1000 }
         let readsFiles = secrets != nil || !flags.backup.keyFile.isEmpty
-        return readsFiles || !failure.isEmpty ? Self.checkMilliseconds : Self.idleCheckMilliseconds
+        return readsFiles || !failure.isEmpty || !accessFailure.isEmpty
+            ? Self.checkMilliseconds : Self.idleCheckMilliseconds
     }
 
     // MARK: following the record
@@ -114,6 +120,7 @@ final class ConfigKeeper: @unchecked Sendable {
         let record = state?.config ?? .empty
         var effective = permittedFlags(record).overridden(by: record.allValues)
         followSource(of: state, in: &effective)
+        if let state { followAccess(state, in: &effective) }
         var plan = Backups.Plan(record, settings: effective.backup)
         var failure = ""
         do throws(CommandError) {
@@ -144,6 +151,24 @@ final class ConfigKeeper: @unchecked Sendable {
             source: source, login: login.verdict)
     }
 
+    /// Keeps older releases out of a cluster that admits keys by list, and turns the audit log on or off.
+    private func followAccess(_ state: ClusterRecords.State, in effective: inout Configuration) {
+        var failures: [String] = []
+        let copy = ca?.view.withLock { $0.record }
+        if [state.ca, copy].contains(where: { $0?.listing ?? .unused != .unused }), ca != nil {
+            inbox.status.settings.listsKeys = true
+            do throws(StorageError) { try directory.set(\.listsKeys, to: true) } catch {
+                failures.append("cannot mark the data directory: \(error)")
+            }
+        }
+        do throws(FileFailure) { try audit?.follow(effective.auditLogOutput) } catch {
+            failures.append("cannot open the audit log: \(error)")
+            effective.auditLogOutput = nil
+        }
+        let text = failures.joined(separator: "; ")
+        if exchange(&accessFailure, with: text) != text, !text.isEmpty { logger.error("\(text)") }
+    }
+
     /// The flags, without a bucket or a directory that has the backups which a rehearsal was restored from.
     func permittedFlags(_ record: ConfigRecord) -> Configuration {
         #if SIMULATION
@@ -163,7 +188,7 @@ final class ConfigKeeper: @unchecked Sendable {
     }
 
     private func mark(isEncrypted: Bool) throws(CommandError) {
-        try refusingOnError { try directory.markEncryption(isEncrypted) }
+        try refusingOnError { try directory.set(\.encryptsBackups, to: isEncrypted) }
     }
 
     /// A sole member at an address that its cluster does not list may be a copy of the real one.
@@ -298,6 +323,7 @@ final class ConfigKeeper: @unchecked Sendable {
                     switch setting {
                     // These have findings of their own, which include older releases.
                     case .quota, .continuous, .source: false
+                    case .auditLog: true
                     case .historyRetention: effective.autoCompaction != .off
                     case .bucket: isOfLeader && (isScheduled || backup.isContinuous)
                     case .rpo, .archiveRetention: isOfLeader && backup.isContinuous

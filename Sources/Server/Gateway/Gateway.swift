@@ -53,7 +53,8 @@ final class Gateway {
             request, isWebSocket: stream.isWebSocket, acceptsCookie: acceptsCookie)
         let call = GatewayCall(
             stream, method: method, route: route, peer: request.peer,
-            credentials: Credentials(token: metadata.token ?? metadata.authorization),
+            credentials: Credentials(
+                of: request.peer, token: metadata.token ?? metadata.authorization),
             headers: headers, now: environment.nowNanoseconds)
         let session = GatewaySession(call: call)
         stream.context = session

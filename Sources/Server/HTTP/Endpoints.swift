@@ -144,7 +144,7 @@ final class Endpoints: HTTPHandler {
                 return respond(Self.overloaded)
             }
             metrics.v2?.noteExpired(router)
-            metrics.quotas.refresh()
+            metrics.quotas.refresh(hidingNames: !router.seesNames(Credentials()))
             metrics.server.refreshAlarms(router.context)
             return KeyCount(router: router, metrics: metrics.mvcc).refresh { [metrics] in
                 let type = ("content-type", Metrics.contentType)
@@ -162,7 +162,8 @@ final class Endpoints: HTTPHandler {
         }
         if let page, StatusPage.owns(path) {
             return getOnly(request, respond) {
-                page.respond(to: path) { [router] response in
+                page.respond(to: path, seesNames: router.seesNames(Credentials())) {
+                    [router] response in
                     let fits = router.context.admits(report: response.body.count, client: client)
                     respond(fits ? response : Self.overloaded)
                 }

@@ -48,6 +48,10 @@ final class V2Endpoints {
         } catch {
             return exchange.respond(400, text: "400 Bad Request")
         }
+        let needed = Self.rights(for: request)
+        guard router.context.signer == nil || request.peer.rights >= needed else {
+            return exchange.respond(403, message: needed.refusal.rawValue)
+        }
         let keys = "/v2/keys"
         let members = "/v2/members"
         let accounts = "/v2/auth"
@@ -74,6 +78,16 @@ final class V2Endpoints {
             admit(exchange, isPublic: true) { [self] _ in serveLeaderStatistics(exchange) }
         default: exchange.respond(404, text: "404 page not found")
         }
+    }
+
+    /// The rights that a request needs with a managed CA; whatever is not known to be harmless needs the most.
+    private static func rights(for request: HTTPRequest) -> Rights {
+        let isRead = ["GET", "HEAD"].contains(request.method)
+        if isPath(request.path, in: "/v2/keys") { return .application }
+        guard isPath(request.path, in: "/v2/auth") else {
+            return isRead ? .application : .administrator
+        }
+        return !isRead ? .operator : request.path == "/v2/auth/enable" ? .application : .snapshots
     }
 
     private static func isPath(_ path: String, in directory: String) -> Bool {

@@ -71,9 +71,7 @@ final class V2Exchange {
         _ next: @escaping (V2Client) -> Void
     ) {
         let login = logins.admit(
-            authorization: request.header("authorization"),
-            commonName: request.peer.certificateCommonName, isPublic: isPublic,
-            from: request.peer.address, load: request.peer.load
+            authorization: request.header("authorization"), from: request.peer, isPublic: isPublic
         ) { [self] result in
             switch result {
             case .success(let client):
@@ -121,6 +119,14 @@ final class V2Exchange {
         if let keys, client != nil {
             statistics.requests.count(
                 request.method, keys, status: status, nanoseconds: UInt64(nanoseconds))
+        }
+        if request.path.hasPrefix("/v2/auth/"), ["PUT", "DELETE"].contains(request.method),
+            (200..<300).contains(status)
+        {
+            let record = record
+            observer?.noteAccess(
+                "sent \(request.method) \(request.path)", by: record.user ?? record.certificate,
+                at: record.remote)
         }
         observer?.note {
             var record = record

@@ -79,15 +79,6 @@ final class LoopServices {
             status: dependencies.status, store: store,
             environment: environment, loop: Int32(index), pages: dependencies.pages,
             queries: dependencies.queries, memory: memory)
-        context.reporter = { [reporter = dependencies.reporter] request, done in
-            reporter.collect(on: loop) { shared in
-                var reports = shared
-                if request.hasAllEvents, !reports.isEmpty {
-                    reports[0].events = reporter.observer.events.log(isComplete: true)
-                }
-                done(ClusterReport(reports: reports).encoded())
-            }
-        }
         context.relay = dependencies.relay?.sender(on: loop)
         context.signer = dependencies.signer
         context.configPreparer = dependencies.config
@@ -104,6 +95,15 @@ final class LoopServices {
             progressMilliseconds: dependencies.progressMilliseconds, memory: memory)
         hub.constrain(to: budget, loops: loopCount)
         let router = RequestRouter(context: context, watches: hub)
+        context.reporter = {
+            [reporter = dependencies.reporter, weak router] request, caller, done in
+            reporter.collect(on: loop) { shared in
+                let reports = reporter.observer.shown(
+                    shared, for: request, rights: caller.rights,
+                    seesNames: router?.seesNames(caller) ?? false)
+                done(ClusterReport(reports: reports).encoded())
+            }
+        }
         self.router = router
         self.environment = environment
         let observer = CallObserver(dependencies.observer) { router.userName(of: $0) }

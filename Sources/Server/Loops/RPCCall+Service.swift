@@ -21,8 +21,8 @@ extension RPCCall: ServiceCall {
 
     var credentials: Credentials {
         Credentials(
-            token: metadata.token ?? metadata.authorization,
-            commonName: peer.certificateCommonName, isGuest: peer.isGuest)
+            of: peer, token: metadata.token ?? metadata.authorization,
+            commonName: peer.certificateCommonName)
     }
 
     var work: CallWork {

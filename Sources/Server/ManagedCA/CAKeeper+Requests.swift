@@ -26,7 +26,9 @@ extension CAKeeper: CASigner {
         let record = view.withLock { $0.record }
         do throws(CommandError) {
             switch given.action {
-            case .read, .revokeToken, .withdraw, .lockOut, .replaceKeys, .confirmClients: break
+            case .read, .revokeToken, .lockOut, .replaceKeys, .confirmClients, .confirmWiped: break
+            case .withdraw: request.seconds = given.seconds
+            case .confirmKeys: request.revocations = given.revocations
             case .createToken:
                 request.token.digest = given.token.digest
                 request.token.usesLeft = given.token.usesLeft
@@ -68,6 +70,7 @@ extension CAKeeper: CASigner {
                 throw .refused("a certificate lasts from a minute to ten years")
             }
             request.prefix = given.prefix
+            request.grant = given.grant
             if !given.prefix.isEmpty { request.passwordHash = given.passwordHash }
         }
         guard let key = PublicKey(signingRequest: given.signingRequest.array) else {

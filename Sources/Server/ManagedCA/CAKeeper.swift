@@ -3,6 +3,7 @@
 // clients' requests (CAKeeper+Requests.swift), hosts with a token (JoinService.swift).
 // Renewal needs neither a quorum nor another member, so it also works after the whole cluster was off.
 
+internal import Calls
 internal import Diagnostics
 internal import Etcd
 internal import Host
@@ -22,6 +23,9 @@ final class CAKeeper: Sendable {
         var record = CARecord.empty
         /// Those keys of the record's CAs that this member has, in PEM.
         var keys = ""
+        /// This member's own key in PEM, and the text of its endorsements, to which it adds that of a new host.
+        var ownKey = ""
+        var endorsements = ""
     }
 
     /// The thread's own state.
@@ -36,7 +40,7 @@ final class CAKeeper: Sendable {
         var nextCheck = Tick(milliseconds: 0)
         /// The members to which this one has connected again during the last phase of a rotation.
         var relinked: [UInt64] = []
-        var lastRequest: (request: CARequest, time: Tick, pause: UInt64)?
+        var lastRequest: (request: CARequest, term: Term, time: Tick, pause: UInt64)?
         var failure = ""
     }
 
@@ -87,13 +91,14 @@ final class CAKeeper: Sendable {
                 $0.instance = instance
             }
         }
+        metrics.peers.withLock { $0 = client.tls?.dialers }
         // Hosts are checked against the copy until the thread has read the database.
         if case .success(let copy) = Result(catching: folder.record) {
             view.withLock { $0.record = copy }
         }
         var progress = Progress()
         _ = read(&progress)
-        enforce(newest(progress, copy: view.withLock { $0.record }), hasUsers: progress.hasUsers)
+        enforce(progress)
     }
 
     /// Renews the certificates before they are loaded; the thread reports a failure later.
@@ -129,12 +134,9 @@ final class CAKeeper: Sendable {
 
     /// Returns the milliseconds until the next step.
     private func step(_ progress: inout Progress) -> UInt64 {
-        let hasChanged = read(&progress)
+        let hasChanged = read(&progress) || nextDeadline <= WallClock.secondsSince1970
         // A disk that cannot be written must not delay a lock-out.
-        if hasChanged {
-            enforce(
-                newest(progress, copy: view.withLock { $0.record }), hasUsers: progress.hasUsers)
-        }
+        if hasChanged { enforce(progress) }
         let now = MonotonicClock.now
         let isRenewalDue =
             progress.failure.isEmpty && WallClock.secondsSince1970 >= progress.nextRenewal
@@ -143,6 +145,23 @@ final class CAKeeper: Sendable {
         let hasNewLinks = replaceLinks(record, &progress)
         let request = request(for: record, progress, mayAcknowledge: hasNewLinks)
         if let request { submit(request, &progress) } else { progress.lastRequest = nil }
+        publish(record, progress)
+        guard request == nil, progress.own?.since ?? now <= now else {
+            return Self.pendingMilliseconds
+        }
+        let second = WallClock.secondsSince1970
+        let renewal = min(progress.failure.isEmpty ? progress.nextRenewal : .max, nextDeadline)
+        let seconds = min(max(renewal, second + 1) - second, Self.pauseSecondsMax)
+        return min(UInt64(seconds) * 1000, progress.nextCheck.since(MonotonicClock.now))
+    }
+
+    /// When the next overlap ends, in seconds since 1970.
+    private var nextDeadline: Int64 {
+        view.withLock { $0.record }.withdrawn.filter { $0.deadline > 0 && !$0.isLockedOut }
+            .map(\.deadline).min() ?? .max
+    }
+
+    private func publish(_ record: CARecord, _ progress: Progress) {
         let report = CAReport.with {
             $0.failure = progress.failure
             $0.managesKeys = true
@@ -154,15 +173,15 @@ final class CAKeeper: Sendable {
             let names = progress.members.map(\.hostName)
             $0.exposedTo = record.exposed(members: names)
             $0.awaited = record.awaited(members: names)
+            $0.canListKeys = true
+            $0.listing = record.listing
+            $0.absentHosts = record.absentHosts(members: names)
+            $0.unboundedKeys = record.unboundedWithdrawals(
+                hasUsers: progress.hasUsers, now: WallClock.secondsSince1970
+            ).prefix(10).map { String($0.pin.prefix(CARecord.shownPinLength)) }
+            $0.lacksRevocations = record.guests.contains { $0.revocations == nil }
         }
         metrics.ca.withLock { $0 = report }
-        guard request == nil, progress.own?.since ?? now <= now else {
-            return Self.pendingMilliseconds
-        }
-        let second = WallClock.secondsSince1970
-        let renewal = progress.failure.isEmpty ? progress.nextRenewal : .max
-        let seconds = min(max(renewal, second + 1) - second, Self.pauseSecondsMax)
-        return min(UInt64(seconds) * 1000, progress.nextCheck.since(MonotonicClock.now))
     }
 
     /// Replaces this member's peer connections before a rotation ends and closes those of the old CA.
@@ -196,11 +215,12 @@ final class CAKeeper: Sendable {
         guard inbox.status.raft.leader != nil else { return }
         let now = MonotonicClock.now
         var pause = Self.retryMilliseconds
-        if let last = progress.lastRequest, last.request == request {
+        let term = inbox.status.raft.term
+        if let last = progress.lastRequest, last.request == request, last.term == term {
             guard now.since(last.time) >= last.pause else { return }
             pause = min(last.pause + last.pause / 2, Self.checkMilliseconds)
         }
-        progress.lastRequest = (request, now, pause)
+        progress.lastRequest = (request, term, now, pause)
         var request = request
         request.now = WallClock.secondsSince1970
         inbox.submit(.ca(request))
@@ -242,30 +262,30 @@ final class CAKeeper: Sendable {
             milliseconds: failure.isEmpty ? Self.checkMilliseconds : Self.retryMilliseconds)
     }
 
-    /// The newer one of the cluster's record and this host's copy, with the withdrawals of both.
+    /// The newer one of the cluster's record and this host's copy, with the withdrawals and removals of both.
     private func newest(_ progress: Progress, copy: CARecord) -> CARecord {
-        // A member that catches up passes through records that are older than its copy.
-        guard var stored = progress.stored, !stored.isEmpty else { return copy }
         let now = WallClock.secondsSince1970
-        guard !stored.accepts(seed: copy),
-            stored.timeline != copy.timeline || stored.generation >= copy.generation
-        else {
-            var copy = copy
-            copy.keep(from: stored, now: now)
-            return copy
+        var newer = copy
+        if let stored = progress.stored, !stored.isEmpty {
+            // A member that catches up passes through records that are older than its copy.
+            let isOutdated =
+                stored.accepts(seed: copy)
+                || stored.timeline == copy.timeline && stored.generation < copy.generation
+            newer = isOutdated ? copy : stored
+            newer.keep(
+                from: isOutdated ? stored : copy, members: progress.members.map(\.hostName),
+                now: now)
         }
-        stored.keep(from: copy, now: now)
-        return stored
+        return newer
     }
 
-    /// Refuses the keys that are locked out, and ends the connections that a rotation has made void.
-    private func enforce(_ record: CARecord, hasUsers: Bool) {
-        var policy = KeyPolicy(
-            authorities: Certificate.all(
-                pem: record.authorities.map(\.pem).joined() + record.guestCAs),
-            refused: record.refusedKeys(hasUsers: hasUsers))
+    /// Applies the newest record to new and to open connections.
+    private func enforce(_ progress: Progress) {
+        var record = newest(progress, copy: view.withLock { $0.record })
+        // An overlap also ends without a quorum, but only for as long as this member's clock says so.
+        record.endOverlaps(now: WallClock.secondsSince1970)
+        let policy = folder.policy(of: record, hasUsers: progress.hasUsers)
         client.tls?.dialers?.enforce(policy)
-        for client in record.clients { policy.applications[client.name] = client.pin }
         for entry in metrics.clients.enforce(policy) {
             logger.info(
                 "closed the connections of a key that is no longer accepted",
@@ -287,7 +307,10 @@ final class CAKeeper: Sendable {
         }
         let pins = record.authorities.map(\.pin)
         var keys = try folder.caKeys().filter { pins.contains($0.publicKey.pin) }
-        view.withLock { $0 = View(record: record, keys: keys.map(\.pem).joined()) }
+        view.withLock {
+            $0.record = record
+            $0.keys = keys.map(\.pem).joined()
+        }
         try client.askOthers(
             among: progress.members.filter { $0.name != configuration.name }, .caKeysRequest, [],
             until: { keys.count >= pins.count }
@@ -301,6 +324,13 @@ final class CAKeeper: Sendable {
             // A new key would be useless without the CA's key, which signs its certificate.
             _ = try ManagedCA(record.memberIssuer, in: folder)
             let own = try folder.replaceKeys(following: record)
+            // The administrator's key may be new, and has to be admitted before its certificate appears.
+            enforce(progress)
+            let signer = (try folder.key(of: .member).pem, try folder.endorsements().text)
+            view.withLock {
+                $0.ownKey = signer.0
+                $0.endorsements = signer.1
+            }
             progress.nextRenewal = try Self.renew(configuration, logger)
             return own
         }
@@ -312,7 +342,9 @@ final class CAKeeper: Sendable {
         guard keys.count == pins.count else {
             throw .refused("no member has sent the new CA's key yet")
         }
-        return record.report(of: configuration.name, withKey: own.current, next: own.next)
+        return record.report(
+            of: configuration.name, withKey: own.current, next: own.next,
+            administrators: try folder.administrators())
     }
 
     /// What the cluster has to learn from this member; nil if nothing.
@@ -320,18 +352,30 @@ final class CAKeeper: Sendable {
         -> CARequest?
     {
         guard let stored = progress.stored else { return nil }
+        var acknowledgement: CARequest?
         if mayAcknowledge, let (host, since) = progress.own, MonotonicClock.now >= since,
             (stored.timeline, stored.generation) == (record.timeline, record.generation),
-            stored.hosts(after: host) != stored.hosts
+            stored.hosts(after: host) != stored.hosts || stored.listing == .unused
         {
-            return .with {
+            acknowledgement = .with {
                 $0.action = .acknowledge
                 $0.host = host
             }
+            // A leader of 0.12.0 drops the administrators' keys, so repeating those must not hold up a seed.
+            var older = host
+            older.administrators = stored.host(withKey: host.pin)?.administrators ?? []
+            if stored.hosts(after: older) != stored.hosts { return acknowledgement }
+        }
+        var record = record
+        let leader = progress.members.first { $0.id == inbox.status.raft.leader?.rawValue }
+        if leader?.name == configuration.name {
+            record.endOverlaps(now: WallClock.secondsSince1970)
         }
         var merged = stored
-        merged.keep(from: record, now: WallClock.secondsSince1970)
-        guard stored.accepts(seed: record) || merged != stored else { return nil }
+        merged.keep(
+            from: record, members: progress.members.map(\.hostName), now: WallClock.secondsSince1970
+        )
+        guard stored.accepts(seed: record) || merged != stored else { return acknowledgement }
         return .with {
             $0.action = .seed
             $0.record = record.withoutTokens

@@ -52,7 +52,7 @@ final class JoinService: Sendable {
         _ bytes: [UInt8], from address: String, on peers: PeerNetwork,
         _ respond: @escaping ([UInt8]) -> Void
     ) {
-        func refuse(_ text: String, isTransient: Bool = false) {
+        func refuse(_ text: String, isTransient: Bool = false, needsNewKeys: Bool = false) {
             refusals.log(
                 "refused a host that presented a token",
                 ["address": "\(address)", "reason": "\(text)"],
@@ -61,6 +61,7 @@ final class JoinService: Sendable {
                 JoinResponse.with {
                     $0.outcome.refusal = text
                     $0.outcome.isTransient = isTransient
+                    $0.outcome.needsNewKeys = needsNewKeys
                 }.encoded())
         }
         let now = Int64(MonotonicClock.nanoseconds)
@@ -93,24 +94,33 @@ final class JoinService: Sendable {
                     outcome.refusal ?? "the leader's response is malformed", isTransient: true)
             }
             guard response.refusal.isEmpty else {
-                return refuse(response.refusal, isTransient: response.isTransient)
+                return refuse(
+                    response.refusal, isTransient: response.isTransient,
+                    needsNewKeys: response.needsNewKeys)
             }
             logger.info(
                 "admitted a host",
                 metadata: [
                     "name": "\(join.name)", "address": "\(address)", "token": "\(request.token.id)",
                 ])
-            respond(admission(response).encoded())
+            respond(admission(of: request.host.pin, response).encoded())
         }
     }
 
-    private func admission(_ outcome: CAResponse) -> JoinResponse {
-        .with {
+    private func admission(of pin: String, _ outcome: CAResponse) -> JoinResponse {
+        let view = keeper.view.withLock { $0 }
+        var response = JoinResponse.with {
             $0.outcome = outcome
             $0.settings = settings
             $0.outcome.record = outcome.record.withoutTokens
-            $0.privateKeys = keeper.view.withLock { $0.keys }
         }
+        // Without the keys, the host tries again.
+        guard let key = PrivateKey.all(pem: view.ownKey).first else { return response }
+        var endorsements = SignedEndorsements(text: view.endorsements)
+        endorsements.add(pin, generation: outcome.record.generation, by: key)
+        response.endorsements = endorsements.text
+        response.privateKeys = view.keys
+        return response
     }
 
     /// Checks what does not depend on the cluster, and returns the request for the leader.
@@ -119,6 +129,7 @@ final class JoinService: Sendable {
     {
         guard ManagedCA.isValid(name: join.name),
             join.replaces.isEmpty || DomainName.isValid(join.replaces),
+            join.administrator.isEmpty || JoinToken.isDigest(join.administrator),
             let url = EndpointURL(valid: join.peerURL), url.scheme == .https,
             let key = PublicKey(signingRequest: join.signingRequest.array)
         else { throw CARefusal("the request has an invalid name, address or key") }
@@ -142,6 +153,7 @@ final class JoinService: Sendable {
             $0.peerURL = url.description
             $0.host.name = join.name
             $0.host.pin = key.pin
+            $0.host.administrators = [join.administrator].filter { !$0.isEmpty }
             $0.token.digest = JoinToken.digest(of: join.secret)
         }
     }

@@ -13,6 +13,8 @@ final class CertificateMetrics: Sendable {
     private let certificates = Mutex<[CertificateReport]>([])
 
     let clients = ClientCertificates()
+    /// Those of the peer port; nil unless this member manages a CA.
+    let peers = Mutex<ClientCertificates?>(nil)
     /// Nil unless this member manages a CA.
     let ca = Mutex<CAReport?>(nil)
 
@@ -36,6 +38,39 @@ final class CertificateMetrics: Sendable {
                 $0.host = entry.host
             }
         }
+    }
+
+    /// The keys on the client ports, and the unknown ones on the peer port.
+    var visitors: [ClientCertificates.Visitor] {
+        let now = WallClock.secondsSince1970
+        let hosts = peers.withLock { $0 }?.visitors(at: now) ?? []
+        return hosts.filter(\.isUnknown) + clients.visitors(at: now)
+    }
+
+    var seenClients: SeenClients {
+        let all = visitors
+        return .with {
+            $0.isPartial = all.count > SeenClients.countMax
+            $0.clients = all.prefix(SeenClients.countMax).map { visitor in
+                .with {
+                    $0.name = visitor.entry.name
+                    $0.host = visitor.entry.host
+                    $0.pin = visitor.pin
+                    $0.issuer = visitor.entry.issuer
+                    $0.issuerName = visitor.entry.issuerName
+                    $0.isConnected = visitor.isConnected
+                    $0.isUnknown = visitor.isUnknown
+                }
+            }
+        }
+    }
+
+    var caReport: CAReport? {
+        var report = ca.withLock { $0 }
+        if report?.listing == .unconfirmed {
+            report?.unknownKeyCount = Int64(Set(visitors.filter(\.isUnknown).map(\.pin)).count)
+        }
+        return report
     }
 
     func set(_ reports: [CertificateReport]) { certificates.withLock { $0 = reports } }

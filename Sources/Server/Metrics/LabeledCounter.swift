@@ -31,10 +31,15 @@ final class LabeledCounter: Sendable {
         }
     }
 
-    var series: [(labels: MetricLabels, source: MetricFamily.Source)] {
+    var series: [(labels: MetricLabels, source: MetricFamily.Source)] { series { $0 } }
+
+    /// - Parameter label: maps each value to the one that is shown.
+    func series(showing label: (String) -> String)
+        -> [(labels: MetricLabels, source: MetricFamily.Source)]
+    {
         counters.withLock { $0 }.map { values, counter in
             (
-                MetricLabels(zip(names, values).map { (name: $0, value: $1) }),
+                MetricLabels(zip(names, values).map { (name: $0, value: label($1)) }),
                 .counter(counter)
             )
         }

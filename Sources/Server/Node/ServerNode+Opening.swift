@@ -22,7 +22,14 @@ extension ServerNode {
     ) throws(NodeError) -> PeerTLS? {
         do throws(TransportError) {
             try configuration.checkClientTLS()
-            return try configuration.loadedPeerTLS { logger.warning("\($0)") }
+            let tls = try configuration.loadedPeerTLS { logger.warning("\($0)") }
+            // The peer port may open before there is a database, and a `CAKeeper`.
+            if let folder = CAFolder(of: configuration),
+                case .success(let copy) = Result(catching: folder.record)
+            {
+                tls?.dialers?.enforce(folder.policy(of: copy, hasUsers: false))
+            }
+            return tls
         } catch {
             throw .transport(configuration.explain(error))
         }

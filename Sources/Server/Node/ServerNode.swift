@@ -191,7 +191,7 @@ final class ServerNode {
         self.standby = standby
         configKeeper = ConfigKeeper(
             flags: configuration, directory: directory, backups: backups, ca: caKeeper,
-            standby: standby, client: client, observer: observer)
+            standby: standby, client: client, observer: observer, audit: audit)
         peers.secrets = configKeeper?.secrets
         peers.joinService = caKeeper.map {
             JoinService(keeper: $0, settings: configuration.inheritedSettings, logger: logger)
@@ -273,7 +273,8 @@ final class ServerNode {
         caKeeper?.start()
         clockCheck.start(of: identity.member, pages: pages, inbox: inbox, clocks: clocks)
         records.start(publishedOn: peerGroup.next()) {
-            [configKeeper, caKeeper, backups, standby] state, former in
+            [configKeeper, caKeeper, backups, standby, observer] state, former in
+            observer.note(state.ca, after: former?.ca)
             configKeeper?.worker.wake()
             caKeeper?.worker.wake()
             backups.follow(state.archive)
@@ -473,7 +474,8 @@ final class ServerNode {
                 audit: audit,
                 slowNanoseconds: configuration.warningUnaryRequestDuration.nanosecondsClamped,
                 logger: logger, failedLogins: metrics.server.failedLogins,
-                anonymousStatusWarning: RateLimitedWarning(logger, seconds: 3600)),
+                anonymousStatusWarning: RateLimitedWarning(logger, seconds: 3600),
+                events: observer.events),
             fragmentBytesMax: configuration.receiveMessageBytesMax,
             progressMilliseconds: UInt64(
                 max(100, configuration.watchProgressNotifyInterval.milliseconds)),

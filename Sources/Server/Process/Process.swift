@@ -177,10 +177,10 @@ private func awaitEnd(
 
 private func openAudit(
     _ configuration: Configuration, _ logger: Logger, _ sink: LogSink
-) -> AuditLog? {
-    guard let output = configuration.auditLogOutput else { return nil }
+) -> AuditLog {
     do throws(FileFailure) {
-        return try AuditLog(output, rotation: configuration.auditRotation) { reason in
+        return try AuditLog(configuration.auditLogOutput, rotation: configuration.auditRotation) {
+            reason in
             logger.error("\(reason)")
         }
     } catch {

@@ -28,9 +28,11 @@ final class QuotaMetrics: Sendable {
         var readIndex: LogIndex?
         var usage: [QuotaUsage] = []
         var refusals: [Refusals] = []
+        /// Whether the metrics show aliases in place of prefixes, because their reader has no login.
+        var hidesNames = true
     }
 
-    /// Metrics and reports need no login, so they name only a rule's fullest children, and only from half its limit.
+    /// Metrics and reports have only a rule's fullest children, and only from half its limit.
     private static let childrenMax = 5
     private static let childShareMin = 0.5
     /// For how long a refusal is reported, and how often the refusals of one prefix are logged.
@@ -46,7 +48,7 @@ final class QuotaMetrics: Sendable {
             help: "The share that a prefix uses of a quota rule's limit on bytes or keys.",
             kind: .gauge, series: [])
         family.dynamic = { [self] in
-            report.limits.map { limit in
+            report.limits.map { $0.hiding(label) }.map { limit in
                 let labels = [
                     ("prefix", limit.prefix), ("resource", limit.resource), ("rule", limit.rule),
                 ]
@@ -54,9 +56,29 @@ final class QuotaMetrics: Sendable {
             }
         }
         registry.add(family)
-        registry.add(
-            "martlet_prefix_quota_refusals_total",
-            "Writes that this member refused as leader because of a quota rule.", refusalCounts)
+        var refused = MetricFamily(
+            name: "martlet_prefix_quota_refusals_total",
+            help: "Writes that this member refused as leader because of a quota rule.",
+            kind: .counter, series: [])
+        refused.dynamic = { [self] in refusalCounts.series(showing: label) }
+        registry.add(refused)
+    }
+
+    /// What stands for a prefix; it is the same on all members, and only they know the incarnation.
+    func alias(of prefix: String) -> String {
+        let incarnation = state.withLock { $0.status?.replica.incarnation ?? 0 }
+        let digest = SHA256.of(Array("\(incarnation) \(prefix)".utf8))
+        return "hidden-\(SHA256.text(Array(digest.prefix(6))))"
+    }
+
+    private func label(of prefix: String) -> String {
+        state.withLock { $0.hidesNames } ? alias(of: prefix) : prefix
+    }
+
+    /// Prepares a scrape.
+    func refresh(hidingNames: Bool) {
+        state.withLock { $0.hidesNames = hidingNames }
+        refresh()
     }
 
     func bind(_ pages: PageStore, _ status: SharedStatus, storeQuota: Int64?) {

@@ -291,6 +291,14 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         return { reading.wait(forMoreThan: 0, until: 0)[0] ?? .pending }
     }
 
+    func tryWithoutCertificate(at endpoint: EndpointURL) -> () -> AnonymousTrial {
+        let trial = Parallel<AnonymousTrial>()
+        trial.start { [settings = options.settings] in
+            settings.requiresCertificate(at: endpoint).map { $0 ? .refused : .admitted } ?? .unknown
+        }
+        return { trial.wait(forMoreThan: 0, until: 0)[0] ?? .pending }
+    }
+
     func backUp(revision: Int64) -> BackupState {
         if let progress = archive.progress, progress.hash != 0, progress.revision == revision,
             !progress.hasConflict

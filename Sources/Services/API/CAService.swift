@@ -1,5 +1,6 @@
-// CAService.swift: the RPC of a managed CA, and the identity that such a cluster demands for changes of membership.
-// Belongs here: who may ask for what. Never here: keys and signing (CAKeeper.swift), the record (Executor+CA.swift).
+// CAService.swift: the RPC of a managed CA.
+// Belongs here: passing a request through the signer. Never here: the rights that it needs (Method+Rights.swift), keys
+// and signing (CAKeeper.swift), the record (Executor+CA.swift).
 
 internal import Calls
 package import Etcd
@@ -22,36 +23,15 @@ final class CAService {
 
     var handlers: [Method: MethodHandler] { [.ca: MethodHandler(handle)] }
 
-    /// Refuses a change of membership without the administrator's certificate.
-    ///
-    /// The role root does not suffice: while authentication is off, any client can give it to itself.
-    static func checkAdministrator(_ call: any ServiceCall, _ method: Method) throws(CallFailure) {
-        switch method {
-        case .memberAdd, .memberRemove, .memberUpdate, .memberPromote, .scale:
-            guard isAdministrator(call) else { throw CallFailure(.administratorRequired) }
-        default: return
-        }
-    }
-
-    static func isAdministrator(_ call: any ServiceCall) -> Bool {
-        holder(of: call).utf8Bytes == AuthState.root
-    }
-
-    /// The name in the caller's certificate; empty for a guest, whose CA could put any name there.
-    private static func holder(of call: any ServiceCall) -> String {
-        call.credentials.isGuest ? "" : call.credentials.commonName ?? ""
-    }
-
     private func handle(_ call: any ServiceCall, _ given: CARequest) throws(CallFailure) {
         guard let signer = context.signer else {
             let text = "this member does not manage a CA: see ManagedCA.md"
             throw CallFailure(RPCStatus(.failedPrecondition, text))
         }
-        let caller = Self.holder(of: call)
-        let isOwnRenewal = given.action == .renew && !caller.isEmpty && given.name == caller
-        guard given.action == .renew ? isOwnRenewal : Self.isAdministrator(call) else {
-            throw CallFailure(.administratorRequired)
-        }
+        // A guest's CA could put any name into a certificate.
+        let credentials = call.credentials
+        guard given.action != .renew || !credentials.isGuest && given.name == credentials.commonName
+        else { throw CallFailure(.administratorRequired) }
         try replicaClient.compute(call, { signer.prepare(given).encoded() }) {
             [replicaClient] (bytes) throws(CallFailure) in
             let request: CARequest = try MethodHandler.decode(bytes ?? [], for: .ca)

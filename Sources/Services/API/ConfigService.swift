@@ -32,11 +32,12 @@ final class ConfigService {
 
     private func handle(_ call: any ServiceCall, _ given: ConfigRequest) throws(CallFailure) {
         guard let preparer = context.configPreparer else { throw CallFailure(.notCapable) }
-        // With users, the router has demanded the role root. With a managed CA, that role proves too little.
-        let isRoot = try auth.isEnabled() && context.signer == nil
+        // The router has demanded the role root if there are users, and the administrator of a managed CA.
         let isVerified =
-            isRoot || CAService.isAdministrator(call)
-            || preparer.administrators.contains { $0 == call.credentials.commonName }
+            try auth.isEnabled() || context.signer != nil
+            || (preparer.administrators + [CARecord.administrator]).contains {
+                $0 == call.credentials.commonName
+            }
         guard isVerified || !preparer.verifiesCertificates else {
             throw CallFailure(.administratorRequired)
         }

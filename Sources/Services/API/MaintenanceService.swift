@@ -42,7 +42,7 @@ final class MaintenanceService {
 
     private func report(_ call: any ServiceCall, _ request: ReportRequest) throws(CallFailure) {
         guard let reporter = context.reporter else { throw CallFailure(.notCapable) }
-        reporter(request) { [context, replicaClient] message in
+        reporter(request, call.credentials) { [context, replicaClient] message in
             guard call.isOpen else { return }
             guard context.admits(report: message.count, client: call.address) else {
                 return replicaClient.end(call, EtcdError.tooManyRequests.status)

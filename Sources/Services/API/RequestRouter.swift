@@ -14,6 +14,7 @@ package final class RequestRouter {
     package let reads: LongReads
     private let pacer: ReadPacer
     private let barrier: SourceBarrier
+    private let demands: SourceDemands
     private var relayClient: RelayClient?
     private let keys: KVService
     private let watches: WatchService
@@ -56,7 +57,9 @@ package final class RequestRouter {
         keys = KVService(
             context: context, replicaClient: replicaClient, auth: auth, reads: reads,
             leaderRequirement: leaderRequirement, barrier: barrier)
-        watches = WatchService(context: context, replicaClient: replicaClient, auth: auth, hub: hub)
+        demands = SourceDemands(context: context)
+        watches = WatchService(
+            context: context, replicaClient: replicaClient, auth: auth, demands: demands, hub: hub)
         leases = LeaseService(
             context: context, replicaClient: replicaClient, auth: auth, reads: reads)
         logins = LoginService(context: context, replicaClient: replicaClient, auth: auth)
@@ -135,7 +138,15 @@ package final class RequestRouter {
         if context.status.published.access == .incomplete, Self.keyReads.contains(method) {
             throw CallFailure(.standbyIncomplete)
         }
-        if context.signer != nil { try CAService.checkAdministrator(call, method) }
+        if context.signer != nil {
+            let needed = method.rights(for: message)
+            guard needed == .application || call.credentials.rights >= needed else {
+                throw CallFailure(needed.refusal)
+            }
+        }
+        if demands.mayApply, method.showsData, !call.isCleanup {
+            try demands.check(call.credentials)
+        }
         if !auth.isAnonymous(method), try auth.isEnabled() {
             guard try admit(call, method, message, mayWait: mayWait) else { return }
         }
@@ -207,6 +218,17 @@ package final class RequestRouter {
         case .query(let operation): queries.advance(operation)
         case .observation(let observation): observation.drained()
         case .none, .keepAlive, .queue, .hashing, .auditedWrite: break
+        }
+    }
+
+    /// Whether a caller may see the names of any keys, users and clients in a report.
+    package func seesNames(_ credentials: Credentials) -> Bool {
+        do throws(CallFailure) {
+            try demands.check(credentials)
+            if try auth.isEnabled() { try auth.check(.bundle, try auth.caller(credentials)) }
+            return true
+        } catch {
+            return false
         }
     }
 

@@ -21,7 +21,7 @@ package final class ServiceContext {
     /// Reads that wait for memory for their responses.
     let memoryQueue: MemoryQueue
     /// Builds an encoded `ClusterReport` and calls back with it in a later turn; nil if reports are unsupported.
-    package var reporter: ((ReportRequest, @escaping ([UInt8]) -> Void) -> Void)?
+    package var reporter: ((ReportRequest, Credentials, @escaping ([UInt8]) -> Void) -> Void)?
     /// Builds an encoded `MemberBundle`; nil if bundles are unsupported.
     package var bundle: (() -> [UInt8])?
     /// Nil unless this member manages a CA.

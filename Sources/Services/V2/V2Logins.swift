@@ -38,15 +38,15 @@ package final class V2Logins {
     ///
     /// - Parameters:
     ///   - authorization: the Authorization header: a v3 token, or Basic credentials.
-    ///   - commonName: the common name of the client's verified certificate.
     ///   - isPublic: whether v2 auth allows the request without credentials.
     /// - Returns: the pending login, or nil if there is none to wait for.
     package func admit(
-        authorization: String?, commonName: String?, isPublic: Bool, from remoteAddress: String,
-        load: ConnectionLoad?, _ next: @escaping (Result<V2Client, V2Refusal>) -> Void
+        authorization: String?, from peer: PeerInfo, isPublic: Bool,
+        _ next: @escaping (Result<V2Client, V2Refusal>) -> Void
     ) -> (any ServiceCall)? {
+        let commonName = peer.certificateCommonName
         let anonymous = V2Client(
-            credentials: Credentials(), load: load, remoteAddress: remoteAddress)
+            credentials: Credentials(of: peer), load: peer.load, remoteAddress: peer.address)
         do throws(CallFailure) {
             guard try router.auth.isEnabled() else {
                 guard !isPublic else {
@@ -61,7 +61,8 @@ package final class V2Logins {
         }
         guard let authorization, let login = AuthenticateRequest(authorization: authorization)
         else {
-            let credentials = Credentials(token: authorization, commonName: commonName)
+            let credentials = anonymous.credentials.naming(
+                token: authorization, commonName: commonName)
             next(check(credentials, of: anonymous))
             return nil
         }
@@ -72,7 +73,7 @@ package final class V2Logins {
         }
         let digest = SHA256.of(Array(authorization.utf8))
         if let token = tokens[digest] {
-            let known = check(Credentials(token: token), of: anonymous)
+            let known = check(anonymous.credentials.naming(token: token), of: anonymous)
             if case .success = known {
                 next(known)
                 return nil
@@ -91,7 +92,7 @@ package final class V2Logins {
         case .success(let response):
             if tokens.count >= Self.tokensMax { tokens = [:] }
             if self.revision == revision { tokens[digest] = response.token }
-            return check(Credentials(token: response.token), of: anonymous)
+            return check(anonymous.credentials.naming(token: response.token), of: anonymous)
         case .failure(EtcdError.authenticationFailed.status):
             return .failure(.password(name: name))
         case .failure(let status): return .failure(.failure(status))

@@ -15,11 +15,14 @@ final class WatchService {
     private let admissions: WatchAdmissions
     /// The version of the permissions that the unconfirmed watches were last checked against.
     private var reviewedAuthMark: AuthMark?
+    private let demands: SourceDemands
     let hub: WatchHub
 
     init(
-        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth, hub: WatchHub
+        context: ServiceContext, replicaClient: ReplicaClient, auth: LoopAuth,
+        demands: SourceDemands, hub: WatchHub
     ) {
+        self.demands = demands
         self.context = context
         self.replicaClient = replicaClient
         self.auth = auth
@@ -70,8 +73,15 @@ final class WatchService {
         }
     }
 
-    /// Ends the streams of unconfirmed watches that have lost permission, and returns the hub for delivering events.
+    /// Ends the streams that have lost permission, and returns the hub for delivering events.
     func reviewedHub() -> WatchHub {
+        for stream in demands.mayApply ? hub.streams : [] {
+            do throws(CallFailure) {
+                try demands.check(stream.call.credentials)
+            } catch {
+                replicaClient.end(stream.call, error.status)
+            }
+        }
         if admissions.hasUnconfirmed {
             review()
             confirm()

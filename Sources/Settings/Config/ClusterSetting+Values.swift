@@ -42,6 +42,15 @@ extension ClusterSetting {
             }
             try FlagTable.flag(named: flag)?.value.apply(
                 text == Self.off ? "" : text, &configuration)
+        case .auditLog:
+            // A setting names no file, or the cluster's clients could make its members write anywhere.
+            guard ["on", "true", Self.off, "false"].contains(text) else {
+                throw ValueError(
+                    expected: "on or off; a destination comes only from --martlet-audit-log")
+            }
+            configuration.auditLogOutput =
+                ["on", "true"].contains(text)
+                ? configuration.auditLogOutput ?? .file(path: configuration.defaultAuditFile) : nil
         default: try FlagTable.flag(named: flag)?.value.apply(text, &configuration)
         }
     }
@@ -89,6 +98,8 @@ extension ClusterSetting {
         case .keep:
             text = "\(backup.keep)"
             number = Int64(backup.keep)
+        case .auditLog:
+            (text, number) = configuration.auditLogOutput == nil ? (Self.off, 0) : ("on", 1)
         }
         return .with {
             $0.name = rawValue
@@ -114,6 +125,13 @@ extension ClusterSetting {
 }
 
 extension Configuration {
+    /// The audit log of a member without --martlet-audit-log; like `secretsDirectory`, it stays through a restore.
+    package var defaultAuditFile: String {
+        caDirectory.isEmpty
+            ? "\(dataDirectory)/.audit/audit.log"
+            : "\(DataDirectory.parent(of: caDirectory))/audit.log"
+    }
+
     /// The cluster settings whose value is not the default.
     package var givenSettings: [ClusterSetting] {
         let defaults = overridden(
@@ -121,7 +139,7 @@ extension Configuration {
                 .with {
                     $0.name = setting.rawValue
                     $0.text =
-                        setting == .source
+                        setting == .source || setting == .auditLog
                         ? ClusterSetting.off
                         : FlagTable.flag(named: setting.flag)?.defaultText ?? ""
                 }

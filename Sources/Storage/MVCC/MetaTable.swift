@@ -35,6 +35,8 @@ public struct MetaTable {
         case quotaProgress = "quota_progress"
         /// Cluster id, as a bit pattern.
         case clusterID = "cluster"
+        /// The lowest release among the members when a request last depended on it; absent for 0.12.0 or earlier.
+        case clusterVersion = "cluster_version"
         /// The cluster's random incarnation, as a bit pattern; absent until a migration or the first leader chooses it.
         case incarnation
         /// What shows each member that a snapshot continues its history; encoded by the server.

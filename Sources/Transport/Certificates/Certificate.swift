@@ -73,6 +73,15 @@ package final class Certificate: Sendable {
             .map { $0.drop { $0 != ":" }.dropFirst().lowercased() }
     }
 
+    /// The text of the comment extension; empty if there is none.
+    package var comment: String {
+        let position = X509_get_ext_by_NID(handle, NID_netscape_comment, -1)
+        guard position >= 0, let comment = X509_get_ext(handle, position) else { return "" }
+        return OpenSSLText.of { X509V3_EXT_print($0, comment, 0, 0) }
+    }
+
+    var serial: String { OpenSSLText.serial(X509_get0_serialNumber(handle)) }
+
     /// The start of the validity period, in seconds since 1970.
     package var notBefore: Int64 { Self.seconds(X509_get0_notBefore(handle)) }
 
@@ -118,6 +127,16 @@ package final class Certificate: Sendable {
 }
 
 enum OpenSSLText {
+    static func hex(_ bytes: some Sequence<UInt8>) -> String {
+        bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+
+    /// The magnitude of a serial number, in hexadecimal.
+    static func serial(_ number: UnsafePointer<ASN1_INTEGER>?) -> String {
+        hex(
+            UnsafeBufferPointer(
+                start: ASN1_STRING_get0_data(number), count: Int(ASN1_STRING_length(number))))
+    }
     /// Calls `read` on a memory BIO with `text` until it returns nil.
     static func objects(in text: String, _ read: (OpaquePointer) -> OpaquePointer?)
         -> [OpaquePointer]

@@ -21,6 +21,8 @@ package struct CertificateRequest {
     /// In seconds since 1970.
     private let notBefore: Int64
     private let notAfter: Int64
+    /// The text of a member's comment extension; empty for none.
+    package var comment = ""
 
     /// - Parameters:
     ///   - commonName: empty to omit the name, so that the certificate authenticates no user.
@@ -98,7 +100,7 @@ package struct CertificateRequest {
             return identifiers + leaf + [
                 (NID_ext_key_usage, "serverAuth,clientAuth"),
                 (NID_subject_alt_name, names.joined(separator: ",")),
-            ]
+            ] + (comment.isEmpty ? [] : [(NID_netscape_comment, comment)])
         }
     }
 

@@ -73,6 +73,8 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
             }
             peer.certificateCommonName = handshake.commonName
             peer.isGuest = handshake.isGuest
+            peer.hasCertificate = handshake.certificateCount > 0
+            peer.managedRights = handshake.admission?.rights
             certificateCount = handshake.certificateCount
             switch handshake.applicationProtocol {
             case "h2": install(.http2, context)

@@ -11,6 +11,8 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
     private let address: String
     private let host: String
     private var inspection = TLSInspection()
+    /// False if a managed CA does not list the dialer's key.
+    private var isListed = true
     /// The ID of this connection among the registry's pending handshakes; nil once the handshake has ended.
     private var handshakeID: Int?
     private var hasFailed = false
@@ -51,6 +53,7 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
     func secured(_ event: TLSHandshakeEvent) -> String? {
         // A certificate fault is sent in the hello response, so that it also appears in the dialer's log.
         inspection = event.inspection
+        isListed = event.admission?.isPeer ?? true
         guard event.applicationProtocol == "\(PeerWire.applicationProtocol)" else {
             return "it did not ask for \(PeerWire.applicationProtocol) by ALPN; is it a member?"
         }
@@ -101,7 +104,9 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
         guard isNew || own.memberID != 0 else {
             return .refuse(.busy, "this member is still starting; try again")
         }
-        if !isNew { settings.handler.peerIntroduced(hello, showing: inspection.certificate) }
+        if !isNew, isListed {
+            settings.handler.peerIntroduced(hello, showing: inspection.certificate)
+        }
         let isClusterOpen = isNew && (hello.clusterID == 0 || own.clusterID == 0)
         guard hello.clusterID == own.clusterID || isClusterOpen else {
             return .refuse(
@@ -112,6 +117,12 @@ final class PeerAcceptingNegotiator: PeerNegotiator {
         }
         if let text = settings.handler.peerRemoval(of: hello) {
             return .refuse(.removedMember, text)
+        }
+        guard isListed else {
+            return .refuse(
+                .notAllowed,
+                "this host was removed, or the cluster does not list its key: see \"Join again\" in ManagedCA.md"
+            )
         }
         guard hello.to == 0 || hello.to == own.memberID else {
             return .refuse(

@@ -142,7 +142,7 @@ public final class PeerTLS: Sendable {
             }
         }
         self.configuration = configuration
-        dialers = configuration.acceptsJoins ? ClientCertificates() : nil
+        dialers = configuration.acceptsJoins ? ClientCertificates(isForPeers: true) : nil
         let purpose: TLSPurpose = configuration.acceptsJoins ? .peerAcceptingJoins : .peerAccepting
         acceptingSource = try TLSContextSource(
             configuration.accepting,

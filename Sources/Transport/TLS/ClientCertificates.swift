@@ -1,26 +1,12 @@
-// ClientCertificates.swift: the certificates with which others connect to a member, and the keys that it refuses.
-// Belongs here: the open connections, the bounded table of recent ones, and what is worth reporting. Never here:
-// findings, metrics, deciding which keys to refuse (CARecord+Clients.swift).
+// ClientCertificates.swift: the certificates with which others connect to a member.
+// Belongs here: the open connections, the bounded tables of recent ones, and what is worth reporting. Never here:
+// findings, metrics, deciding which keys to refuse (KeyPolicy.swift).
 // Invariant: a trusted CA has signed every certificate here, so nobody else can put text into reports.
 
 import COpenSSL
+package import Calls
 import Glibc
 import Synchronization
-
-/// What a managed CA has decided about keys that a trusted CA has signed.
-package struct KeyPolicy: Equatable, Sendable {
-    /// The `keyDigest` of each of its CAs; the connections of one that leaves this set are closed.
-    let authorities: Set<String>
-    /// The pin of each application by its name; their open connections outlast their CA.
-    package var applications: [String: String] = [:]
-    /// The pins that get no connection.
-    let refused: Set<String>
-
-    package init(authorities: [Certificate], refused: [String]) {
-        self.authorities = Set(authorities.map(\.keyDigest))
-        self.refused = Set(refused)
-    }
-}
 
 /// The certificates that were presented on a member's client ports, or on its peer ports; thread-safe.
 package final class ClientCertificates: Sendable {
@@ -31,16 +17,38 @@ package final class ClientCertificates: Sendable {
         /// In seconds since 1970.
         let notBefore: Int64
         package let notAfter: Int64
-        /// The `keyDigest` of the CA at the end of its chain.
-        var issuer = ""
+        /// The `keyDigest` and the common name of the CA at the end of its chain.
+        package var issuer = ""
+        package var issuerName = ""
         /// Whether the last connection with it was refused because it had expired.
         package var isRefused = false
     }
 
+    /// A key that is connected from a host, or recently was.
+    package struct Visitor: Sendable {
+        package let entry: Entry
+        package let pin: String
+        package let isConnected: Bool
+        /// See `KeyPolicy.isUnknown`.
+        package let isUnknown: Bool
+    }
+
+    /// What the policy has made of a new connection.
+    struct Admission {
+        /// The number to pass to `closed`.
+        let number: UInt64
+        /// Nil without a policy.
+        let rights: ConnectionRights?
+        /// Whether the key may use the peer port, whose handshake tells a host why it is refused.
+        let isPeer: Bool
+    }
+
     private struct Connection {
         let entry: Entry
-        let pin: String
-        let close: @Sendable () -> Void
+        let key: PresentedKey
+        let rights: ConnectionRights?
+        /// Gets the delay in milliseconds.
+        let close: @Sendable (Int64) -> Void
     }
 
     private struct Recent {
@@ -55,48 +63,76 @@ package final class ClientCertificates: Sendable {
         var inUse: [Entry: Int] = [:]
         /// Those near their end whose connection has ended, unless their name and host have since used a later one.
         var recent: [Recent] = []
+        /// The last certificate of each name and host whose connection has ended, oldest first.
+        var departed: [(entry: Entry, key: PresentedKey, time: Int64)] = []
+        var isForPeers = false
         var policy: KeyPolicy?
         /// The CAs that have left the policy.
         var retired = Set<String>()
         /// The CAs in the file that the newest connection was verified with; empty for the system's.
         var trusted = Set<String>()
 
-        func refuses(_ connection: Connection) -> Bool {
+        func refuses(_ key: PresentedKey) -> Bool {
             guard let policy else { return false }
-            return policy.refused.contains(connection.pin)
-                || retired.contains(connection.entry.issuer)
-                    && policy.applications[connection.entry.name] != connection.pin
+            if retired.contains(key.issuer) {
+                return !policy.applications.contains(key.pin) || policy.lockedOut.contains(key.pin)
+            }
+            return isForPeers ? !policy.admitsPeer(key) : policy.rights(of: key) == nil
         }
     }
 
     static let entriesMax = 256
-    /// How long a certificate is reported after its last connection.
+    /// How long a certificate near its end is reported after its last connection.
     private static let memorySeconds: Int64 = 3600
+    /// How long any other certificate is; that covers a daily job.
+    private static let departureSeconds: Int64 = 26 * 3600
+    /// A host may be the one that has asked for its own removal, and still waits for the response.
+    private static let removalGraceMilliseconds: Int64 = 1000
 
-    private let state = Mutex(State())
+    private let state: Mutex<State>
 
-    package init() {}
+    package init(isForPeers: Bool = false) { state = Mutex(State(isForPeers: isForPeers)) }
 
     // MARK: connections
 
-    /// Records a connection whose handshake has succeeded.
+    /// What the policy needs to know of a verified chain; without a policy only what is quick to read.
     ///
-    /// - Parameter pin: called only if there is a policy, because it is slow.
-    /// - Returns: the number to pass to `closed`; nil if the key is refused.
+    /// - Parameter pin: that of the first certificate, if it is known already, because it is slow to compute.
+    func key(of chain: [Certificate], pin: String? = nil) -> PresentedKey {
+        let (policy, isForPeers) = state.withLock { ($0.policy, $0.isForPeers) }
+        var key = PresentedKey(
+            pin: policy == nil ? "" : pin ?? chain[0].pin, name: chain[0].commonName,
+            issuer: chain[chain.count - 1].keyDigest)
+        guard let policy else { return key }
+        if policy.guests.contains(key.issuer) { key.serials = chain.map(\.serial) }
+        if isForPeers, !policy.hosts.contains(key.pin) {
+            key.endorsements = SignedEndorsements(text: chain[0].comment).verified
+        }
+        return key
+    }
+
+    /// Records a connection whose handshake has succeeded; returns nil if its key is refused at once.
     func opened(
-        _ entry: Entry, pin: () -> String, trusting trusted: Set<String> = [],
-        close: @escaping @Sendable () -> Void
-    ) -> UInt64? {
-        let hasPolicy = state.withLock { $0.policy != nil }
-        let connection = Connection(entry: entry, pin: hasPolicy ? pin() : "", close: close)
-        return state.withLock { state in
+        _ entry: Entry, key: PresentedKey, trusting trusted: Set<String> = [],
+        close: @escaping @Sendable (_ milliseconds: Int64) -> Void
+    ) -> Admission? {
+        state.withLock { state in
             state.trusted = trusted
-            guard !state.refuses(connection) else { return nil }
+            let isRefused = state.refuses(key)
+            guard !isRefused || state.isForPeers && !state.retired.contains(key.issuer) else {
+                return nil
+            }
+            // A retired CA is still in the files for a moment, and its certificates would pass for those of another.
+            let isRetired = state.retired.contains(key.issuer)
+            let rights = state.policy?.rights(of: key).map { isRetired ? .application : $0 }
+            let connection = Connection(
+                entry: entry, key: key, rights: rights.map(ConnectionRights.init), close: close)
             state.recent.removeAll { $0.entry.isReplaced(by: entry) }
+            state.departed.removeAll { $0.entry.isSucceeded(by: entry) }
             state.inUse[entry, default: 0] += 1
             state.count += 1
             state.open[state.count] = connection
-            return state.count
+            return Admission(number: state.count, rights: connection.rights, isPeer: !isRefused)
         }
     }
 
@@ -106,7 +142,11 @@ package final class ClientCertificates: Sendable {
             let entry = connection.entry
             let left = state.inUse[entry, default: 1] - 1
             state.inUse[entry] = left > 0 ? left : nil
-            guard left == 0, !state.refuses(connection), entry.isDue(at: now) else { return nil }
+            guard left == 0, !state.refuses(connection.key) else { return nil }
+            state.departed.removeAll { $0.entry.isSucceeded(by: entry) }
+            if state.departed.count == Self.entriesMax { state.departed.removeFirst() }
+            state.departed.append((entry, connection.key, now))
+            guard entry.isDue(at: now) else { return nil }
             let hasSuccessor = state.inUse.keys.contains {
                 $0.notAfter > entry.notAfter && entry.isReplaced(by: $0)
             }
@@ -130,9 +170,9 @@ package final class ClientCertificates: Sendable {
 
     // MARK: refusals
 
-    func refuses(_ pin: () -> String) -> Bool {
-        let refused = state.withLock { $0.policy?.refused ?? [] }
-        return !refused.isEmpty && refused.contains(pin())
+    /// Whether a handshake with this key must end with an alert; a peer is told the reason after it.
+    func refuses(_ key: PresentedKey) -> Bool {
+        state.withLock { !$0.isForPeers && $0.refuses(key) }
     }
 
     /// Whether a managed CA has signed the certificate of this connection; true until the member has read its record.
@@ -148,16 +188,47 @@ package final class ClientCertificates: Sendable {
     package func enforce(_ policy: KeyPolicy) -> Set<Entry> {
         let ended: [Connection] = state.withLock { state in
             guard policy != state.policy else { return [] }
-            state.retired.formUnion(state.policy?.authorities ?? [])
-            state.retired.subtract(policy.authorities)
+            state.retired.formUnion(
+                (state.policy?.authorities ?? []).union(state.policy?.guests ?? []))
+            state.retired.subtract(policy.authorities.union(policy.guests))
             state.policy = policy
-            return state.open.values.filter(state.refuses)
+            for connection in state.open.values where !state.retired.contains(connection.key.issuer)
+            {
+                guard let rights = policy.rights(of: connection.key) else { continue }
+                connection.rights?.current = rights
+            }
+            return state.open.values.filter { connection in
+                let key = connection.key
+                let isKept = state.isForPeers && policy.replaced.contains(key.pin)
+                return state.refuses(key) && (!isKept || state.retired.contains(key.issuer))
+            }
         }
-        for connection in ended { connection.close() }
+        for connection in ended {
+            let isOfHost = policy.removed.contains(connection.key.pin)
+            connection.close(isOfHost ? Self.removalGraceMilliseconds : 0)
+        }
         return Set(ended.map(\.entry))
     }
 
     // MARK: reports
+
+    /// Who is connected, or has been since a day or since the start, and would still be admitted.
+    package func visitors(at now: Int64) -> [Visitor] {
+        state.withLock { state in
+            let open = state.open.values.map { (entry: $0.entry, key: $0.key, isConnected: true) }
+            let departed = state.departed.filter { now - $0.time < Self.departureSeconds }
+                .map { (entry: $0.entry, key: $0.key, isConnected: false) }
+            var seen = Set<[String]>()
+            return (open + departed).filter { entry, key, _ in
+                !state.refuses(key)
+                    && seen.insert([entry.name, entry.host, key.issuer, key.pin]).inserted
+            }.map { entry, key, isConnected in
+                Visitor(
+                    entry: entry, pin: key.pin, isConnected: isConnected,
+                    isUnknown: state.policy?.isUnknown(key) ?? false)
+            }
+        }
+    }
 
     /// The certificates in use that have expired or are near their end, the oldest one of each name, soonest first.
     package func due(at now: Int64) -> [Entry] {
@@ -177,7 +248,7 @@ package final class ClientCertificates: Sendable {
         let all = state.withLock { state in
             let open = state.open.values.filter { connection in
                 let issuer = connection.entry.issuer
-                return !state.refuses(connection)
+                return !state.refuses(connection.key)
                     && (state.retired.contains(issuer)
                         || !state.trusted.isEmpty && !state.trusted.contains(issuer))
             }
@@ -194,12 +265,18 @@ extension ClientCertificates.Entry {
             name: certificate.commonName,
             host: String(address.prefix(upTo: address.lastIndex(of: ":") ?? address.endIndex)),
             notBefore: certificate.notBefore, notAfter: certificate.notAfter,
-            issuer: issuer?.keyDigest ?? "")
+            issuer: issuer?.keyDigest ?? "", issuerName: issuer?.commonName ?? "")
     }
 
     /// Its end is two weeks, or the last tenth of a shorter life, because tools renew such certificates late.
     fileprivate func isDue(at now: Int64) -> Bool {
         notAfter - now <= min(14 * 86_400, (notAfter - notBefore) / 10)
+    }
+
+    /// Whether the same client has come back; the administrator's commands share their name with other CAs' clients.
+    fileprivate func isSucceeded(by other: Self) -> Bool {
+        name == other.name && host == other.host
+            && (name != KeyPolicy.administrator || issuer == other.issuer)
     }
 
     fileprivate func isReplaced(by other: Self) -> Bool {

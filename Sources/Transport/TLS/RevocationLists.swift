@@ -6,7 +6,19 @@
 
 import COpenSSL
 
-enum RevocationLists {
+package enum RevocationLists {
+    /// The serial numbers that the CRLs in a PEM or DER file list; etcd goes by these alone.
+    package static func serials(in file: String) throws(TransportError) -> [String] {
+        ERR_clear_error()
+        guard let store = X509_STORE_new() else { throw .tlsSetting("out of memory") }
+        defer { X509_STORE_free(store) }
+        guard load(file, into: store) else {
+            throw .tlsFile(path: file, reason: PEMFault.reason(of: file, wanted: .revocationList))
+        }
+        return CertificateStore(store).revocationLists
+            .flatMap { CertificateStore.elements(of: X509_CRL_get_REVOKED($0)) }
+            .map { OpenSSLText.serial(X509_REVOKED_get0_serialNumber($0)) }
+    }
     /// Loads the CRLs of a PEM or DER file into a store; on false, the reason is in OpenSSL's error queue.
     static func load(_ file: String, into store: OpaquePointer) -> Bool {
         guard let lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file()) else { return false }

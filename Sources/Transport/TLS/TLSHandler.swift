@@ -12,6 +12,8 @@ struct TLSHandshakeEvent: Sendable {
     var applicationProtocol: String?
     var commonName: String?
     var isGuest = false
+    /// Nil unless the remote side has a certificate, and those are recorded.
+    var admission: ClientCertificates.Admission?
     /// The number of certificates that a client has sent.
     var certificateCount: Int
     var inspection: TLSInspection
@@ -59,8 +61,9 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
     private var lending = BufferLending()
     /// Where the client's certificate is recorded; nil for nowhere.
     var clientCertificates: ClientCertificates?
-    /// This connection's number in `clientCertificates`.
-    private var recorded: UInt64?
+    private var admission: ClientCertificates.Admission?
+    /// The pin of the client's key, once its verification has computed it.
+    private var pin: String?
 
     /// Records that OpenSSL has not read yet.
     var received = ByteBuffer()
@@ -208,7 +211,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         let result = SSL_do_handshake(ssl)
         if result == 1 {
             guard record(ssl, of: context.channel) else {
-                return fail(context, "its key is locked out, or its CA was retired")
+                return fail(context, "its key is locked out or unknown, or its CA was retired")
             }
             state = .open
             timeout?.cancel()
@@ -218,6 +221,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
                 TLSHandshakeEvent(
                     applicationProtocol: Self.applicationProtocol(of: ssl),
                     commonName: Self.commonName(of: ssl), isGuest: tlsContext.isGuest(ssl),
+                    admission: admission,
                     certificateCount: Self.certificateCount(of: ssl), inspection: inspect(ssl)))
             return
         }
@@ -228,16 +232,18 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
 
     /// Returns false if the client's key is refused.
     private func record(_ ssl: OpaquePointer, of channel: any Channel) -> Bool {
-        guard let clientCertificates, let handle = SSL_get0_peer_certificate(ssl) else {
-            return true
+        let chain = CertificateStore.elements(of: SSL_get0_verified_chain(ssl))
+            .map(Certificate.init(retaining:))
+        guard let clientCertificates, !chain.isEmpty else { return true }
+        admission = clientCertificates.opened(
+            ClientCertificates.Entry(chain[0], issuer: chain.last, from: peer),
+            key: clientCertificates.key(of: chain, pin: pin), trusting: tlsContext.authorities
+        ) { milliseconds in
+            channel.eventLoop.scheduleTask(in: .milliseconds(milliseconds)) {
+                channel.close(promise: nil)
+            }
         }
-        let certificate = Certificate(retaining: handle)
-        recorded = clientCertificates.opened(
-            ClientCertificates.Entry(
-                certificate, issuer: Certificate(anchorOf: ssl), from: peer),
-            pin: { certificate.pin }, trusting: tlsContext.authorities,
-            close: { channel.close(promise: nil) })
-        return recorded != nil
+        return admission != nil
     }
 
     private static func failureText(of ssl: OpaquePointer) -> String {
@@ -376,7 +382,7 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
         timeout = nil
         promise?.fail(ChannelError.ioOnClosedChannel)
         promise = nil
-        if let number = recorded.take() { clientCertificates?.closed(number) }
+        if let number = admission.take()?.number { clientCertificates?.closed(number) }
         if let ssl { SSL_free(ssl) }
         ssl = nil
         received = ByteBuffer()
@@ -387,23 +393,27 @@ final class TLSHandler: ChannelDuplexHandler, @unchecked Sendable {
     ///
     /// OpenSSL checks a certificate's dates after the signatures of its whole chain.
     ///
-    /// - Returns: false if its key is locked out; the client then gets the alert of a revoked certificate.
+    /// - Returns: false if its key is refused; the client then gets the alert of a revoked certificate.
     static func examine(_ store: OpaquePointer?, isGood: Bool) -> Bool {
         let hasExpired = !isGood && X509_STORE_CTX_get_error(store) == X509_V_ERR_CERT_HAS_EXPIRED
         guard isGood || hasExpired, X509_STORE_CTX_get_error_depth(store) == 0,
-            let certificate = X509_STORE_CTX_get0_cert(store).map(Certificate.init(retaining:)),
             let ssl = X509_STORE_CTX_get_ex_data(store, SSL_get_ex_data_X509_STORE_CTX_idx())
         else { return true }
-        var isLockedOut = false
+        let chain = CertificateStore.elements(of: X509_STORE_CTX_get0_chain(store))
+            .map(Certificate.init(retaining:))
+        var isRefused = false
         ByteBufferBIO.with(SSL_get_rbio(OpaquePointer(ssl))) { handler in
-            isLockedOut = handler.clientCertificates?.refuses { certificate.pin } == true
-            guard hasExpired, !isLockedOut else { return }
-            var entry = ClientCertificates.Entry(certificate, issuer: nil, from: handler.peer)
+            guard let table = handler.clientCertificates, !chain.isEmpty else { return }
+            let key = table.key(of: chain, pin: handler.pin)
+            if !key.pin.isEmpty { handler.pin = key.pin }
+            isRefused = table.refuses(key)
+            guard hasExpired, !isRefused else { return }
+            var entry = ClientCertificates.Entry(chain[0], issuer: nil, from: handler.peer)
             entry.isRefused = true
-            handler.clientCertificates?.remember(entry)
+            table.remember(entry)
         }
-        if isLockedOut { X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED) }
-        return !isLockedOut
+        if isRefused { X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED) }
+        return !isRefused
     }
 
     // MARK: Called by the BIO

@@ -18,7 +18,7 @@ Finding = dict[str, Any]
 # These describe the last minutes or a busy machine, and only time removes them.
 PASSING = {"flapping", "leader-changes", "logged-error", "slow-disk", "slow-network", "clone", "busy-client"}
 # The operator may live with these for some steps, and deals with them in this order.
-POSTPONED = ["member-down", "mixed-releases", "archive", "ca-rotation", "ca-exposed", "client-ca",
+POSTPONED = ["member-down", "mixed-releases", "archive", "ca-keys", "ca-rotation", "ca-exposed", "client-ca",
              "client-certificate"]
 
 
@@ -81,7 +81,7 @@ def applies(world: World, sentence: str, names: list[str]) -> bool:
         # One that was withdrawn for its expiry is still reported, until its name connects with a new certificate.
         valid = {each.name for each in world.applications if world.days_left(each.stored) > 0}
         return not valid.issuperset(names)
-    return not re.search(r"needs none|no longer wanted|permanently lost|martlet init", sentence)
+    return not re.search(r"needs none|no longer wanted|permanently lost|martlet init|have wiped", sentence)
 
 
 def obey(world: World, instruction: str, names: list[str]) -> None:
@@ -122,14 +122,25 @@ def renew(world: World, names: list[str]) -> None:
 def withdraw(world: World, names: list[str]) -> None:
     for application in named(world, names):
         if world.days_left(application.stored) <= 0:
-            keys.withdraw_from(world, application)
             application.disconnect()
+            keys.lock_out(world, application.name)
 
 
 def issue(world: World, names: list[str]) -> None:
     for name in names:
         if not named(world, [name]):
             keys.issue_to(world, name)
+
+
+def confirm(world: World, _: list[str]) -> None:
+    """An application that the command names was issued after the restored record, and gets a new certificate."""
+    done = world.run(world.any_member(), "ca", "confirm")
+    for application in [each for each in world.applications if f"  {each.name} at " in done.stderr]:
+        application.disconnect()
+        world.applications.remove(application)
+        keys.issue_to(world, application.name)
+    if done.returncode:
+        world.require(world.run(world.any_member(), "ca", "confirm", stdin="yes\n"))
 
 
 def restart_clients(world: World, names: list[str]) -> None:
@@ -151,6 +162,7 @@ PHRASES: dict[str, Remedy] = {
 COMMANDS: dict[str, Remedy] = {
     r"martlet ca rotate(?: --clients-updated)?": rotate,
     r"martlet ca renew(?: DIR)?": renew,
+    r"martlet ca confirm": confirm,
     r"martlet ca withdraw NAME": withdraw,
     r"martlet ca issue NAME --out DIR": issue,
     r"martlet backup resume": lambda world, _: backups.resume(world),

@@ -110,6 +110,8 @@ def lose_quorum(world: World) -> None:
 @action(PRIMARY, UPGRADED, ENCRYPTED, BUCKET, RESUMED, weight=2)
 def lose_all(world: World) -> None:
     lost, point = world.members, earlier_point(world)
+    # The backups may lack the latest host.
+    world.keep_disk(lost[0], is_listed=False)
     world.stop(*world.up())
     host = world.new_host()
     words = [*restore_words(world, host, "--replace"), *([f"--to={point.revision}"] if point else [])]

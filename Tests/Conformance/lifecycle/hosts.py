@@ -15,7 +15,6 @@ from pathlib import Path
 from launch.processes import wait_until
 from managed_hosts import Done, ManagedHost, Site
 from migration import tool
-from server import binary
 
 NAT_RULES = """table ip nat {{
     chain arriving {{ type nat hook prerouting priority -100; ip daddr {public} dnat to 198.19.0.1; }}
@@ -33,8 +32,8 @@ def unsupported_variants() -> set[str]:
 
 class Host(ManagedHost):
     def __init__(self, site: Site, kind: str, release: Path, environment: dict[str, str]) -> None:
-        self.kind, self.release, self.names = kind, release, site.folder / "hosts"
-        super().__init__(site)
+        self.kind, self.names = kind, site.folder / "hosts"
+        super().__init__(site, release)
         site.hosts.append(self)
         self.environment, self.data = environment, self.folder / "member"
         self.subnet = f"198.18.{site.network.number}"
@@ -83,7 +82,7 @@ class Host(ManagedHost):
         return self.own if is_evident else [*self.own, f"--address={self.address.strip('[]')}"]
 
     def line(self, *words: object) -> list[str]:
-        line = [str(self.release) if word == str(binary()) else word for word in super().line(*words)]
+        line = super().line(*words)
         if self.names.exists():
             # `ip netns exec` has made a mount namespace for this command alone.
             position = len(self.site.network.launcher(self.node))

@@ -112,12 +112,14 @@ def renew(world: World) -> None:
 
 
 def withdraw_from(world: World, application: Application) -> None:
-    world.must(world.any_member(), "ca", "withdraw", application.name)
+    """Lets the key work on, which a release without --overlap does by default."""
+    flags = ["--overlap=90d"] if has_flag(world.options.release, "withdraw", "--overlap") else []
+    world.must(world.any_member(), "ca", "withdraw", application.name, *flags)
     world.applications.remove(application)
     world.withdrawn.append(application)
 
 
-@action(UPGRADED, APPLICATION)
+@action(UPGRADED, ALL_UP, APPLICATION)
 def withdraw(world: World) -> None:
     """The operator may delete the user too, and may give the application a new key at once."""
     application = world.random.choice(world.applications)
@@ -205,6 +207,8 @@ def finish_rotation(world: World) -> None:
     if "If they are gone" in done.stderr:
         world.must(host, "ca", "rotate")
         done = world.run(host, "ca", "rotate", "--clients-updated")
+    if "--yes skips the question" in done.stderr:
+        done = world.run(host, "ca", "rotate", "--clients-updated", stdin="yes\n")
     # If a host has left meanwhile, the command finishes, and asks for another rotation.
     state = world.document(host, "ca", "status")
     if state["rotation"] != "none" or not state["exposed_to"]:
@@ -229,7 +233,7 @@ def months(world: World) -> None:
     """Time passes until shortly before or after the next expiry of a certificate that is in use, or for some months."""
     ends = [math.floor(world.days_left(each.loaded)) for each in world.applications]
     days = min([end for end in ends if end > 5], default=100) + world.random.choice([-5, 5])
-    world.points = [point for point in world.points if point.file]
+    world.points, start = [point for point in world.points if point.file], world.days
     for application in world.withdrawn:
         application.disconnect()
     while days > 0:
@@ -245,6 +249,9 @@ def months(world: World) -> None:
             if world.days_left(Identity.read(host.pki, stem)) < 170], is_fatal=True)
         time.sleep(1)  # A member looks at its renewed files once per second, in which no further months may pass.
     renew_daily(world)
+    if world.days - start >= 90 and has_flag(world.options.release, "withdraw", "--overlap"):
+        world.retired += [Retired("a key whose overlap has ended", each.stored, each.key) for each in world.withdrawn]
+        world.withdrawn = []
     for application in world.applications:
         if world.random.random() < 0.4:
             restart_application(world, application)

@@ -85,8 +85,9 @@ def return_host(world: World) -> None:
 
 
 @action(UPGRADED, ONE_DOWN)
-def replace(world: World) -> None:
+def replace(world: World, has_own_keys: bool = True) -> None:
     [dead] = world.down()
+    world.keep_disk(dead, is_listed=has_own_keys and world.lists_all_keys())
     add_host(world, f"--replace={dead.name}")
     world.members.remove(dead)
     world.departed.append(dead)
@@ -96,6 +97,7 @@ def replace(world: World) -> None:
 def remove(world: World) -> None:
     host = (world.down() or [world.any_member()])[0]
     [member] = [each for each in world.document(world.any_member(), "status")["members"] if each["name"] == host.name]
+    world.keep_disk(host, is_listed=world.lists_all_keys())
     world.stop(host, is_graceful=True)
     world.etcdctl("member", "remove", member["id"])
     world.members.remove(host)
@@ -173,7 +175,7 @@ def revert(world: World) -> None:
     world.wait(lambda: host.member.status is None and not host.is_ready(), 3)
     world.stop(host)
     if is_retired or not any(each in world.imaged_members for each in world.up()):
-        replace(world)
+        replace(world, has_own_keys=not is_retired)
     else:
         empty_data_directory(world, host)
         world.start(host)

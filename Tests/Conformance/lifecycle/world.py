@@ -5,9 +5,11 @@ Belongs here: the model's state, the transcript, and waiting for a promise. Neve
 
 from __future__ import annotations
 
+import copy
 import json
 import re
 import shlex
+import shutil
 import subprocess
 import time
 from collections.abc import Callable
@@ -75,6 +77,8 @@ class Model:
     members: list[Host] = field(default_factory=list)
     names: list[str] = field(default_factory=list)  # from --san
     departed: list[Host] = field(default_factory=list)  # hosts that were removed or replaced
+    disks: list[Host] = field(default_factory=list)  # copies of the hosts that have left, or were lost with a cluster
+    listed_disks: list[Host] = field(default_factory=list)  # those whose keys the cluster has certainly recorded
     predecessor: list[Host] = field(default_factory=list)  # the hosts of the cluster that this one has replaced
     predecessor_key: str = ""  # their access key for the bucket
     images: list[tuple[Host, Path]] = field(default_factory=list)
@@ -166,6 +170,17 @@ class World(Model):
 
     def shuffled_members(self) -> list[Host]:
         return self.random.sample(self.up(), len(self.up()))
+
+    def keep_disk(self, host: Host, is_listed: bool) -> None:
+        """Somebody keeps the keys of a host that is no member anymore."""
+        disk = copy.copy(host)
+        disk.pki = shutil.copytree(host.pki, self.new_file("disk"))
+        self.disks.append(disk)
+        if is_listed:
+            self.listed_disks.append(disk)
+
+    def lists_all_keys(self) -> bool:
+        return not any(each["id"] == "ca-keys" for each in self.findings())
 
     def days_left(self, identity: Identity) -> float:
         return (identity.expiry - time.time()) / DAY - self.days

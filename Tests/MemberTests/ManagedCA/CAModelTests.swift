@@ -2,6 +2,7 @@
 // Belongs here: a model of the hosts' files, and what must always hold. Never here: TLS and processes
 // (test_managed_ca.py).
 
+import Calls
 import Glibc
 import Raft
 import Testing
@@ -22,6 +23,13 @@ private struct CAModel {
         var key: String
         var next: NextKey?
         var copy = CARecord.empty
+        var endorsements: [Endorsement] = []
+
+        var presented: PresentedKey {
+            var presented = PresentedKey(pin: key, name: name, issuer: "ca")
+            presented.endorsements = endorsements
+            return presented
+        }
     }
 
     private var random: SeededGenerator
@@ -31,7 +39,7 @@ private struct CAModel {
     private var members = [Files(name: "h0", trusted: ["ca"], issuer: "ca", key: "h0")]
     private var admitted: [Files] = []
     private var clients: [Files] = []
-    private var removed: [String] = []
+    private var removed: [Files] = []
     /// Reports of hosts that are still on their way.
     private var reports: [CARecord.Host] = []
     /// Every token so far, with what it may still allow.
@@ -44,13 +52,17 @@ private struct CAModel {
     init(seed: UInt64) {
         random = SeededGenerator(seed: seed)
         record.generation = 1
+        record.timeline = 1
+        record.listing = .confirmed
         record.authorities = [.with { $0.pin = "ca" }]
         record.hosts = [
             .with {
                 $0.name = "h0"
                 $0.pin = "h0"
+                $0.administrators = ["h0 admin"]
             }
         ]
+        members[0].copy = record
     }
 
     private mutating func below(_ bound: Int) -> Int { Int(random.next(below: UInt64(bound))) }
@@ -83,7 +95,7 @@ private struct CAModel {
     mutating func step() throws {
         now = now + 1
         counter = counter + 1
-        switch below(44) {
+        switch below(45) {
         case 0: createToken()
         case 1, 2: try admit()
         case 3, 4:
@@ -92,8 +104,8 @@ private struct CAModel {
             else { break }
             members.append(host)
         case 5 where members.count > 2:
-            removed.append(members.remove(at: below(members.count)).name)
-            record.remove(removed[removed.count - 1], leaving: members.map(\.name))
+            removed.append(members.remove(at: below(members.count)))
+            record.remove(removed[removed.count - 1].name, leaving: members.map(\.name))
         case 6:
             let old = record.authorities[0].pin
             let new = "ca\(counter)"
@@ -105,15 +117,20 @@ private struct CAModel {
             }
         case 7, 8: send(.confirmClients) { _ in }
         case 9, 10, 11: certify()
-        case 12 where below(5) == 0: restore()
+        case 12 where below(5) == 0: try restore()
         case 13 where record.phase == .steady && below(3) == 0: send(.replaceKeys) { _ in }
         case 14 where below(5) == 0: lockOut()
         case 15...29 where !reports.isEmpty:
             let report = reports.remove(at: below(reports.count))
             send(.acknowledge) { $0.host = report }
-        default: try follow(below(members.count))
+        case 30: send(.confirmKeys) { _ in }
+        // For long periods the first member is down, and misses joins.
+        default:
+            try follow(
+                max(below(members.count), now / 150 % 3 == 2 ? min(1, members.count - 1) : 0))
         }
         try check()
+        try checkAdmission()
     }
 
     /// One step of a member's `CAKeeper`.
@@ -127,9 +144,11 @@ private struct CAModel {
         case .adopt: own.key = own.next.take()?.pin ?? ""
         case .stranger: throw Violation(text: "the record has forgotten the key of \(own.name)")
         }
+        if own.key == members[index].key { own.endorsements = members[index].endorsements }
         members[index] = own
-        reports =
-            reports.suffix(3) + [record.report(of: own.name, withKey: own.key, next: own.next)]
+        let report = record.report(
+            of: own.name, withKey: own.key, next: own.next, administrators: ["\(own.key) admin"])
+        reports = reports.suffix(3) + [report]
     }
 
     private mutating func lockOut() {
@@ -162,6 +181,7 @@ private struct CAModel {
                     $0.token.digest = token.digest
                     $0.host.name = name
                     $0.host.pin = name
+                    $0.host.administrators = ["\(name) admin"]
                 })
         else {
             return
@@ -170,7 +190,12 @@ private struct CAModel {
         guard now < token.expires, tokens[index].users.count <= token.usesMax else {
             throw Violation(text: "\(name) was admitted with a void token")
         }
-        admitted = admitted.filter { $0.name != name } + [files(of: name, by: record.memberIssuer)]
+        var host = files(of: name, by: record.memberIssuer)
+        let signer = members[below(members.count)]
+        host.endorsements =
+            signer.endorsements
+            + [Endorsement(signer: signer.key, subject: name, generation: record.generation)]
+        admitted = admitted.filter { $0.name != name } + [host]
     }
 
     private mutating func certify() {
@@ -191,7 +216,7 @@ private struct CAModel {
         clients = clients.filter { $0.name != own.name } + [own]
     }
 
-    private mutating func restore() {
+    private mutating func restore() throws {
         let copy = record
         record = .with { $0.timeline = copy.timeline + 1 }
         // The first host to start may have missed the last lock-outs, and the record changes before the next one does.
@@ -199,6 +224,43 @@ private struct CAModel {
         first.withdrawn = members[below(members.count)].copy.withdrawn
         for seed in [first, copy] { send(.seed) { $0.record = seed } }
         for index in tokens.indices { tokens[index].expires = 0 }
+        let unlisted = PresentedKey(pin: "issued after the backup", name: "c", issuer: "ca")
+        guard policy(of: record).rights(of: unlisted) != nil else {
+            throw Violation(text: "a restore has locked out an application that the record lacks")
+        }
+    }
+
+    private func policy(of record: CARecord) -> KeyPolicy {
+        var policy = record.policy(hasUsers: false, own: [])
+        policy.authorities = ["ca"]
+        return policy
+    }
+
+    /// Members admit each other however stale their copies are, and the present record admits no former host.
+    private func checkAdmission() throws {
+        for member in members {
+            let policy = policy(of: member.copy)
+            if let other = members.first(where: { !policy.admitsPeer($0.presented) }) {
+                throw Violation(text: "\(member.name) refuses its peer \(other.name)")
+            }
+        }
+        let policy = policy(of: record)
+        for host in removed.suffix(3) {
+            var keys = [host.presented]
+            if record.listing == .confirmed {
+                var forged = PresentedKey(pin: "forged", name: "root", issuer: "ca")
+                forged.endorsements =
+                    host.endorsements + [
+                        Endorsement(signer: host.key, subject: "forged", generation: .max)
+                    ]
+                keys += [
+                    forged, PresentedKey(pin: "\(host.key) admin", name: "root", issuer: "ca"),
+                ]
+            }
+            if keys.contains(where: { policy.admitsPeer($0) || policy.rights(of: $0) != nil }) {
+                throw Violation(text: "a key of the removed \(host.name) is admitted")
+            }
+        }
     }
 
     private func check() throws {
@@ -208,7 +270,7 @@ private struct CAModel {
                 throw Violation(text: "\(member.name) and \(other.name) cannot connect")
             }
         }
-        if let host = record.hosts.first(where: { removed.contains($0.name) }) {
+        if let host = record.hosts.first(where: { removed.map(\.name).contains($0.name) }) {
             throw Violation(text: "the removed \(host.name) may fetch keys")
         }
         for member in members {

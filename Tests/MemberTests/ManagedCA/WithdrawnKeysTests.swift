@@ -7,7 +7,10 @@ import Testing
 @testable import Member
 
 @Suite struct WithdrawnKeysTests {
-    private var record = CARecord.with { $0.authorities = [.with { $0.pin = "ca" }] }
+    private var record = CARecord.with {
+        $0.authorities = [.with { $0.pin = "ca" }]
+        $0.listing = .confirmed
+    }
 
     private mutating func send(
         _ action: CARequest.Action, _ name: String, key: String = "", now: Int64 = 0
@@ -19,6 +22,7 @@ import Testing
             $0.action = action
             $0.name = name
             $0.now = now
+            $0.seconds = 1000
             $0.client.name = name
             $0.client.pin = key
             $0.client.issuer = "ca"
@@ -63,7 +67,7 @@ import Testing
         record.keyRound = 1
         record.hosts = [.with { $0.pin = "copied" }]
         let forged = record.report(
-            of: "n1", withKey: "copied", next: NextKey(pin: "forged", round: 1))
+            of: "n1", withKey: "copied", next: NextKey(pin: "forged", round: 1), administrators: [])
         record.hosts = record.hosts(after: forged)
         #expect(record.step(withKey: "copied", next: NextKey(pin: "own", round: 1)) == .stranger)
         #expect(record.step(withKey: "copied", next: nil) == .stranger)

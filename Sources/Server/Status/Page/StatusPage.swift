@@ -2,6 +2,7 @@
 // Belongs here: its two paths, their headers, and the series of its charts. Never here: the diagnosis
 // (Diagnostics), markup and script (the files beside it).
 
+internal import Calls
 internal import DequeModule
 internal import Diagnostics
 internal import Etcd
@@ -44,7 +45,9 @@ struct StatusPage {
     static func owns(_ path: String) -> Bool { path == "/" || path == dataPath }
 
     /// Responds to a GET of the page or its data, possibly asynchronously.
-    func respond(to path: String, _ respond: @escaping (HTTPResponse) -> Void) {
+    ///
+    /// - Parameter seesNames: see `RequestRouter.seesNames`.
+    func respond(to path: String, seesNames: Bool, _ respond: @escaping (HTTPResponse) -> Void) {
         func send(_ type: String, _ body: [UInt8]) {
             let headers = [
                 ("content-type", "\(type); charset=utf-8"),
@@ -55,7 +58,9 @@ struct StatusPage {
         }
         guard path == Self.dataPath else { return send("text/html", Self.document) }
         reporter.collectSettled(on: loop) { [observer = reporter.observer] reports in
-            let survey = Survey(reports: reports)
+            let survey = Survey(
+                reports: observer.shown(
+                    reports, for: .empty, rights: .application, seesNames: seesNames))
             let own: [(String, JSON)] = [
                 ("viewed_from", JSON(reports.first.map { survey.name(of: $0.id) })),
                 ("time", JSON(WallClock.nanosecondsSince1970 / 1_000_000)),

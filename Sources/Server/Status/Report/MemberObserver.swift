@@ -154,6 +154,11 @@ final class MemberObserver: Sendable {
         return report
     }
 
+    func note(_ record: CARecord?, after former: CARecord?) {
+        guard status.raft.leader == identity.member else { return }
+        events.note(record, after: former, now: WallClock.secondsSince1970)
+    }
+
     func note(_ peers: PeerView) {
         state.withLock { $0.peers = peers }
         restartChecker.note(peers)
@@ -215,6 +220,28 @@ final class MemberObserver: Sendable {
 
     func refreshQuotas() { metrics.quotas.refresh() }
 
+    /// The reports as a caller may see them.
+    ///
+    /// - Parameter seesNames: see `RequestRouter.seesNames`.
+    func shown(
+        _ shared: [MemberReport], for request: ReportRequest, rights: Rights, seesNames: Bool
+    )
+        -> [MemberReport]
+    {
+        var reports = shared
+        let isOperator = seesNames && rights >= .operator
+        for index in reports.indices {
+            if index == 0, request.hasAllEvents { reports[0].events = events.log(isComplete: true) }
+            if index == 0, request.hasClients {
+                reports[0].seenClients = isOperator ? metrics.certificates.seenClients : nil
+                reports[0].hidesNames = !isOperator
+            }
+            if !seesNames { reports[index].hideKeys(metrics.quotas.alias) }
+            if !isOperator { reports[index].hideAccessEvents() }
+        }
+        return reports
+    }
+
     func bundle() -> MemberBundle {
         .with {
             $0.settings = shownSettings
@@ -236,7 +263,7 @@ final class MemberObserver: Sendable {
         report.memoryLimitBytes = Int64(memory?.budget.limitBytes ?? 0)
         for (shortage, limit) in memory?.shortages.recent ?? [] { report.add(shortage, at: limit) }
         report.space = space.report
-        report.ca = metrics.certificates.ca.withLock { $0 }
+        report.ca = metrics.certificates.caReport
         report.expiringClients = metrics.certificates.expiringClients
         report.orphanedClients = metrics.certificates.orphanedClients
         report.restart = restartChecker.request()

@@ -1,0 +1,163 @@
+"""test_standby_access.py: a standby gives nobody data that its source would refuse them.
+
+Belongs here: the source's certificates, revocation lists and logins. Never here: following it (test_standby.py).
+"""
+
+import grpc
+import pytest
+
+from auth import Auth
+from client import Client, rejected
+from forgery import files, reads
+from launch.certs import Authority
+from launch.flags import member_flags, tls_flags
+from launch.processes import Process, wait_until
+from managed_hosts import credentials
+from migration import martlet, tool
+from server import Server, free_port
+from standbys import at, state, wait_following
+from status import status
+
+pytestmark = pytest.mark.martlet
+
+DENIED = "etcdserver: permission denied: the source of this standby requires a "
+
+
+class SecuredEtcd:
+    def __init__(self, folder, address, launcher=(), asks_certificates=True):
+        self.ca = Authority(folder / "etcd-ca")
+        server, self.own, self.leaked = (self.ca.issue(name, [address]) for name in ("server", "root", "leaked"))
+        self.key = server.key
+        port = free_port()
+        self.url, peer = f"https://{address}:{port}", f"http://127.0.0.1:{free_port((port,))}"
+        tls = (tls_flags(server, self.ca.cert) if asks_certificates
+               else [f"--cert-file={server.cert}", f"--key-file={server.key}"])
+        self.command = [*launcher, tool("etcd-3.5"), *tls,
+                        *member_flags("e", folder / "etcd", self.url, peer, cluster=f"e={peer}")]
+        self.process = Process(self.command, folder / "etcd.log").start()
+        identity = credentials(self.ca.cert, self.own.cert, self.own.key)
+        with Client(self.url.removeprefix("https://"), credentials=identity) as client:
+            wait_until(lambda: client.put(b"/secret", b"value"), "etcd serves", ignoring=(grpc.RpcError,))
+
+    def access(self, prefix="--"):
+        return [f"{prefix}cacert={self.ca.cert}", f"{prefix}cert={self.own.cert}", f"{prefix}key={self.own.key}"]
+
+
+def findings(server):
+    return [each["id"] for each in status(at(server))["findings"]]
+
+
+@pytest.mark.parametrize("asks_certificates", [True, False])
+def test_a_plain_port_is_closed_only_beside_a_source_that_requires_certificates(tmp_path, asks_certificates):
+    etcd = SecuredEtcd(tmp_path, "127.0.0.1", asks_certificates=asks_certificates)
+    try:
+        with Server([f"--martlet-standby-of={etcd.url}", *etcd.access("--martlet-standby-")]) as standby:
+            wait_following(standby)
+            assert ("standby-closed" in findings(standby)) == asks_certificates
+            etcd.process.kill()
+            standby.restart()
+            with Client(standby.endpoint) as client:
+                if not asks_certificates:
+                    assert client.get(b"/secret", serializable=True)
+                    return
+                with rejected("PERMISSION_DENIED", DENIED + "client certificate"):
+                    client.get(b"/secret", serializable=True)
+                for words in ["snapshot", "save", tmp_path / "copy"], ["history", "/"]:
+                    assert "requires a client certificate" in martlet(*words, at(standby), status=None).stderr
+                martlet("promote", "--force", "--yes", at(standby))
+    finally:
+        etcd.process.kill()
+
+
+def test_it_closes_when_the_source_begins_to_require_certificates_and_not_when_its_tls_fails(tmp_path):
+    etcd = SecuredEtcd(tmp_path, "127.0.0.1", asks_certificates=False)
+    try:
+        with Server([f"--martlet-standby-of={etcd.url}", f"--martlet-standby-cacert={etcd.ca.cert}"]) as standby:
+            wait_following(standby)
+            # etcd reads its key at every handshake, and sends an alert without it.
+            hidden = etcd.key.rename(tmp_path / "hidden")
+            standby.restart()
+            wait_until(lambda: etcd.process.log.read_text().count("rejected connection") > 4, "failed handshakes")
+            assert "standby-closed" not in findings(standby)
+            hidden.rename(etcd.key)
+            etcd.process.kill()
+            etcd.process = Process([*etcd.command, f"--trusted-ca-file={etcd.ca.cert}"], tmp_path / "etcd.log").start()
+            wait_until(lambda: "standby-closed" in findings(standby), "the standby closes")
+    finally:
+        etcd.process.kill()
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
+def test_the_standby_of_a_managed_cluster_accepts_only_its_own_certificates(managed):
+    [source], host = managed.cluster(1), managed.host()
+    source.run("ca", "issue", "site", f"--out={(site := managed.folder / 'site')}", "--grant=snapshots")
+    words = ["cluster", "create", f"--standby-of=https://{source.address}:2379", f"--cacert={site}/ca.pem",
+             f"--cert={site}/client.pem", f"--key={site}/client.key", *host.own, "--yes"]
+    host.refused(*words, "--source-clients=all", saying="has a managed CA")
+    host.run(*words)
+    host.port = 12379
+    host.member.start()
+    wait_until(lambda: reads(host, files(host.pki, "admin")), "the standby serves", alive=[host.member])
+    assert not reads(host, files(site))
+    host.run("ca", "issue", "shop", f"--out={managed.folder}/shop")
+    assert reads(host, files(managed.folder / "shop"))
+    source.run("demote", "--yes")
+    host.run("promote")
+    assert "ca-keys" not in host.findings()
+
+
+def test_it_closes_when_the_source_enables_authentication_and_opens_with_its_users():
+    with Server() as source, Client(source.endpoint) as theirs:
+        theirs.put(b"/secret", b"value")
+        with Server([f"--martlet-standby-of={source.url}"]) as standby:
+            wait_following(standby)
+            auth = Auth(theirs)
+            auth.add_user("root", "password")
+            auth.grant_role("root", "root")
+            auth.enable()
+            wait_until(lambda: "standby-closed" in findings(standby), "the standby closes")
+            source.stop()
+            standby.restart()
+            with Client(standby.endpoint) as client, rejected("PERMISSION_DENIED",
+                                                              DENIED + "login, and its users are not copied"):
+                client.get(b"/secret", serializable=True)
+            source.start()
+            standby.flags.append("--martlet-standby-user=root:password")
+            standby.restart()
+            wait_until(lambda: state(standby) and "standby-closed" not in findings(standby), "it has the users")
+            with Client(standby.endpoint) as client:
+                client.metadata = [("token", Auth(client).authenticate("root", "password"))]
+                assert client.get(b"/secret")
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
+def test_the_operator_says_which_certificates_of_the_source_count_and_sees_who_uses_them(managed):
+    host = managed.host()
+    etcd = SecuredEtcd(managed.folder, host.address, launcher=managed.network.launcher(host.node))
+    own, leaked = (etcd.own.cert, etcd.own.key), (etcd.leaked.cert, etcd.leaked.key)
+    later = etcd.ca.issue("later", [])
+    try:
+        words = ["cluster", "create", f"--standby-of={etcd.url}", *etcd.access(), *host.own, "--yes"]
+        host.refused(*words, saying="--client-crl-file=FILE")
+        host.refused(*words, f"--client-crl-file={etcd.ca.cert}", saying="revocation list")
+        host.run(*words, f"--client-crl-file={etcd.ca.revoke(etcd.leaked, form='DER')}")
+        host.port = 12379
+        host.member.start()
+        wait_until(lambda: reads(host, own), "the standby serves", alive=[host.member])
+        assert not reads(host, leaked) and "etcd-ca" not in host.findings()
+        with host.client(credentials(host.pki / "ca.pem", later.cert, later.key), seconds=5) as client:
+            assert client.get(b"/secret")
+            host.run("ca", "confirm", f"--client-crl-file={etcd.ca.revoke(later)}")
+            with pytest.raises(grpc.RpcError):
+                client.get(b"/secret")
+        assert not reads(host, leaked)
+        seen = [(each["client"], each["ca"]) for each in host.document("ca", "status")["clients"]]
+        assert seen == [("root", "etcd-ca")]
+        host.refused("ca", "withdraw", "etcd-ca", "--now", saying="root at")
+        assert reads(host, own)
+        host.run("ca", "withdraw", "etcd-ca", stdin="yes\n")
+        assert not reads(host, own)
+    finally:
+        etcd.process.kill()
