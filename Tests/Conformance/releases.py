@@ -37,6 +37,11 @@ def moves_votes(release: Path) -> bool:
     return "--martlet-voter-replacement-timeout" in result.stdout + result.stderr
 
 
+def version_of(release: Path) -> tuple[int, ...]:
+    said = subprocess.run([release, "--version"], capture_output=True, text=True, check=True).stdout
+    return tuple(map(int, said.split()[2].split(".")))
+
+
 def quota_help(release: Path) -> str:
     """The help of `martlet quota set`, which names the kinds of limits that the release has."""
     return subprocess.run([release, "quota", "set", "--help"], capture_output=True, text=True, check=False).stdout

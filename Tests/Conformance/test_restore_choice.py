@@ -19,8 +19,8 @@ from launch.processes import wait_until
 from managed_hosts import application
 from migration import martlet, refused, restore_flags
 from offsite import PLACE, access, back_up, bucket_for, restore
-from releases import older_release
-from server import Server
+from releases import older_release, version_of
+from server import Server, binary
 from status import finding
 
 pytestmark = pytest.mark.martlet
@@ -205,19 +205,19 @@ def test_a_given_key_is_the_only_one_and_a_restore_names_its_losses_before_it_as
 @pytest.mark.cluster
 @pytest.mark.netns
 @pytest.mark.parametrize("settings", [["backup-continuous=true", "backup-rpo=1s"], ["backup-interval=1s"]])
-def test_the_backups_of_the_older_release_restore_whole(managed, monkeypatch, settings):
+def test_the_backups_of_the_older_release_restore_whole(managed, settings):
     if subprocess.run([older_release(), "cluster", "restore", "--help"], capture_output=True).returncode:
         pytest.skip("the older release has no encrypted backups")
     shop = managed.folder / "shop"
     with bucket_for(managed) as bucket:
-        with monkeypatch.context() as patch:
-            patch.setattr("managed_hosts.binary", older_release)
-            [old] = managed.cluster(1)
-            back_up(old, bucket, *settings, "backup-retention=90d", "quota-backend-bytes=3GiB")
-            old.run("ca", "issue", "shop", f"--out={shop}")
-            key = old.run("backup", "encrypt", "--rotate").stdout
-            with old.client() as client:
-                revision = client.put(b"/a", b"old").header.revision
+        managed.release = older_release()
+        [old] = managed.cluster(1)
+        back_up(old, bucket, *settings, "backup-retention=90d", "quota-backend-bytes=3GiB")
+        old.run("ca", "issue", "shop", f"--out={shop}")
+        key = old.run("backup", "encrypt", "--rotate").stdout
+        with old.client() as client:
+            revision = client.put(b"/a", b"old").header.revision
+        managed.release = old.release = binary()
         variables = access(bucket) | {"MARTLET_RECOVERY_KEY": key}
         new = managed.host()
 
@@ -226,7 +226,8 @@ def test_the_backups_of_the_older_release_restore_whole(managed, monkeypatch, se
             return (json.loads(text or "{}").get("default_restore") or {}).get("revision") == revision
         wait_until(has_write, "the last write in the bucket", interval=0.5)
         old.member.kill()
-        assert "any --san" in restore(new, bucket, key, "--replace", "--yes").stdout
+        said = restore(new, bucket, key, "--replace", "--yes").stdout
+        assert ("any --san" in said) == (version_of(older_release()) < (0, 12))
         new.start()
         assert "backup-retention=90d" in new.run("backup", "resume", "--yes").stdout
         assert "3GiB" in new.run("config", "list").stdout

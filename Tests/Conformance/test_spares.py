@@ -10,7 +10,7 @@ import pytest
 from automatic_members import Town, voters
 from availability.faults import Intercepted, intercept
 from cluster import Cluster, wait_until
-from releases import moves_votes, older_release
+from releases import moves_votes, older_release, version_of
 from server import binary
 from status import status
 
@@ -84,7 +84,8 @@ def test_a_swap_falls_due_between_two_releases_and_all_members_are_downgraded_af
         # The log is written in the background, so it can be behind the member list.
         wait_until(lambda: "demoted n2 to learner" in town.members[0].log(), "the leader logs the demotion")
         # A joint change takes one decision, and a promotion with a demotion two.
-        assert town.members[0].log().count("changing a member's vote") == (2 if older else 1)
+        is_joint = not older or version_of(old) >= (0, 12)
+        assert town.members[0].log().count("changing a member's vote") == (1 if is_joint else 2)
         town.start(2)
         for member in town.members:
             cluster.wait_agreed()
