@@ -16,7 +16,7 @@ pytestmark = pytest.mark.martlet
 @pytest.mark.cluster
 @pytest.mark.netns
 @pytest.mark.parametrize("actions", [
-    "create join issue begin-rotation finish-rotation withdraw-now",
+    "create join issue begin-rotation finish-rotation leak remove",
     "create rollback promote enable-auth encrypt bucket lose-all months"])
 def test_a_short_life_keeps_the_promises(actions):
     # A NAT needs nft, and an IPv6 address would change how the clients of concurrent tests resolve names.

@@ -21,6 +21,7 @@ from . import disasters, migration  # noqa: F401  They declare the last actions.
 from .advice import follow_advice
 from .catalog import ACTIONS, VARIANTS
 from .checks import check_all
+from .hurried import check_hurried
 from .world import Ended, Fault, Options, World
 
 # A life begins with about half of these, so that its other steps meet the features that they turn on.
@@ -76,9 +77,11 @@ def take(world: World, step: Step) -> None:
     ACTIONS[step.action].run(world)
     # The number of choices that a check makes depends on its retries, so the advice gets a generator of its own.
     check_all(world)
+    check_hurried(world)
     world.random = Random(step.seed + 1)
     if follow_advice(world, is_thorough):
         check_all(world)
+        check_hurried(world)
 
 
 def live(seed: int, options: Options, steps: list[Step] | None = None) -> Life:
