@@ -21,8 +21,7 @@ package struct CAReport: FieldMessage {
     package var isPrepared = false
     /// Chosen at random at each start, which tells a member from its clone.
     package var instance: UInt64 = 0
-    /// False for a release before `ClusterVersion.listsKeys`, which reports none of the following.
-    package var canListKeys = false
+    /// A release before `ClusterVersion.listsKeys` reports none of the following.
     package var listing = CARecord.Listing.unused
     /// How many keys that the record does not list are connected, or recently were.
     package var unknownKeyCount: Int64 = 0
@@ -46,12 +45,11 @@ package struct CAReport: FieldMessage {
         try fields.field(7, &refusesKeys)
         try fields.field(8, &isPrepared)
         try fields.field(9, &instance)
-        try fields.field(10, &canListKeys)
-        try fields.field(11, &listing)
-        try fields.field(12, &unknownKeyCount)
-        try fields.field(13, &unboundedKeys)
-        try fields.field(14, &lacksRevocations)
-        try fields.field(15, &absentHosts)
+        try fields.field(10, &listing)
+        try fields.field(11, &unknownKeyCount)
+        try fields.field(12, &unboundedKeys)
+        try fields.field(13, &lacksRevocations)
+        try fields.field(14, &absentHosts)
     }
 }
 

@@ -3,6 +3,14 @@
 
 internal import Etcd
 internal import Formatting
+internal import Member
+
+extension MemberReport {
+    /// Nil also if the member's release knows of no list of keys.
+    fileprivate var listingCA: CAReport? {
+        ClusterVersion(release: release) >= .listsKeys ? ca : nil
+    }
+}
 
 extension Survey {
     var caFindings: [Finding] {
@@ -39,7 +47,7 @@ extension Survey {
 
     /// The newest report of a member that knows of the list of keys.
     private var listing: CAReport? {
-        reporting.compactMap(\.report.ca).filter(\.canListKeys).max {
+        reporting.compactMap(\.report.listingCA).max {
             ($0.generation, $0.listing.rawValue) < ($1.generation, $1.listing.rawValue)
         }
     }
@@ -54,7 +62,8 @@ extension Survey {
                     ? "can impersonate a server" : "can forge certificates"
         }
         let lockOut =
-            absent.first.map { "lock it out with \"martlet ca withdraw \($0)\". Then " } ?? ""
+            absent.first.map { "lock it out with \"martlet ca withdraw \($0.shellWord)\". Then " }
+            ?? ""
         return Finding(
             .caExposed, impact: .risk,
             summary: "A host that is not a member has had the key of the cluster's CA.",
@@ -64,14 +73,14 @@ extension Survey {
             fix: "Unless that host is about to join, \(lockOut)"
                 + (ca.phase == .steady ? "run" : "finish the current rotation, and then run")
                 + " \"martlet ca rotate\" on a member. If you have wiped or destroyed its disk and all copies, "
-                + "\"martlet ca wiped \(first)\" is enough.")
+                + "\"martlet ca wiped \(first.shellWord)\" is enough.")
     }
 
     private var keyList: Finding? {
         // A cluster without a generation has yet to adopt its CA.
         guard let ca = listing, ca.listing != .confirmed, ca.generation > 0 else { return nil }
         guard ca.listing == .unconfirmed else {
-            let older = members.filter { $0.report?.ca?.canListKeys != true }.map(\.name)
+            let older = members.filter { $0.report?.listingCA == nil }.map(\.name)
             return Finding(
                 .caKeys, impact: .risk,
                 summary: "Applications and removed hosts can still administer the cluster.",
@@ -104,7 +113,9 @@ extension Survey {
             summary:
                 "Keys that an earlier release has withdrawn work until their certificates expire.",
             evidence: keys.map { "The key \($0) is not locked out." },
-            fix: "Run \"martlet ca withdraw \(first)\" on a member, and likewise for any other.")
+            fix:
+                "Run \"martlet ca withdraw \(first.shellWord)\" on a member, and likewise for any other."
+        )
     }
 
     private var guests: Finding? {

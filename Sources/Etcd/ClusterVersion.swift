@@ -8,6 +8,11 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable 
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
 
+    /// The version of a release such as "0.13.0".
+    package init(release: String) {
+        rawValue = release.split(separator: ".").dropFirst().first.flatMap { UInt64($0) } ?? 0
+    }
+
     /// Releases up to 0.12.0 announce no version.
     package static let unannounced = ClusterVersion(rawValue: 0)
     /// Keys are admitted by list and have rights, withdrawals have deadlines, and the audit log is a cluster setting.

@@ -85,12 +85,7 @@ struct CAClient {
         var poll = Poll(until: deadline)
         while true {
             let survey = survey()
-            let late = response.members.compactMap { member -> String? in
-                let report = survey.members.first { $0.row.id == member.id }?.report
-                return Self.obstacle(report, to: response.record).map {
-                    "\(member.hostName) (\($0))"
-                }
-            }
+            let late = Self.obstacles(of: response, in: survey, to: response.record)
             guard !late.isEmpty else { return survey }
             guard poll.pause() else {
                 throw .refused(
@@ -117,7 +112,17 @@ struct CAClient {
                 + "\"martlet status\"")
     }
 
-    static func obstacle(_ report: MemberReport?, to record: CARecord) -> String? {
+    /// The members of a response that do not follow a record, each with the reason.
+    static func obstacles(of response: CAResponse, in survey: Survey, to record: CARecord)
+        -> [String]
+    {
+        response.members.compactMap { member in
+            let report = survey.members.first { $0.row.id == member.id }?.report
+            return obstacle(report, to: record).map { "\(member.hostName) (\($0))" }
+        }
+    }
+
+    private static func obstacle(_ report: MemberReport?, to record: CARecord) -> String? {
         guard let report else { return "it does not respond" }
         guard let ca = report.ca else { return "it lacks --martlet-ca-dir" }
         guard ca.managesKeys else { return "it needs an upgrade" }

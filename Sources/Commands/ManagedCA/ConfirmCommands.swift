@@ -62,11 +62,7 @@ enum ConfirmCommands {
     private static func checkMembers(of response: CAResponse, by client: CAClient)
         throws(CommandError)
     {
-        let survey = client.survey()
-        let obstacles = response.members.compactMap { member in
-            let report = survey.members.first { $0.row.id == member.id }?.report
-            return CAClient.obstacle(report, to: .empty).map { "\(member.hostName) (\($0))" }
-        }
+        let obstacles = CAClient.obstacles(of: response, in: client.survey(), to: .empty)
         guard !obstacles.isEmpty else { return }
         throw .refused(
             RowText.line(

@@ -173,7 +173,6 @@ final class CAKeeper: Sendable {
             let names = progress.members.map(\.hostName)
             $0.exposedTo = record.exposed(members: names)
             $0.awaited = record.awaited(members: names)
-            $0.canListKeys = true
             $0.listing = record.listing
             $0.absentHosts = record.absentHosts(members: names)
             $0.unboundedKeys = record.unboundedWithdrawals(
