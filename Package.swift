@@ -169,7 +169,7 @@ let package = Package(
             name: "Standby",
             dependencies: [
                 "Services", "Offline", "Settings", "Member", "Raft", "Storage", "Etcd", "Calls",
-                "Formatting", "Query",
+                "Formatting", "Query", "Diagnostics",
             ],
             path: "Sources/Standby", swiftSettings: strict),
         // The members' health reports, and the findings that `martlet status` and the status page derive from them.

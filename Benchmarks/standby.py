@@ -110,7 +110,8 @@ class Clusters:
         return member
 
     def start_standby(self, *more: str) -> None:
-        flags = [f"--martlet-standby-of={SOURCE}", *(f"--martlet-standby-{flag}" for flag in self.tls), *more]
+        flags = [f"--martlet-standby-of={SOURCE}", "--martlet-standby-clients=all",
+                 *(f"--martlet-standby-{flag}" for flag in self.tls), *more]
         self.standby = [self.start(n, self.args.martlet, *flags) for n in STANDBYS]
 
     def metric(self, name: str) -> list[float]:

@@ -49,6 +49,8 @@ spec:
         - {name: ETCD_CERT_FILE, value: /pki/server.crt}
         - {name: ETCD_KEY_FILE, value: /pki/server.key}
         - {name: ETCD_TRUSTED_CA_FILE, value: /pki/ca.crt}
+        # kubeadm gives etcd no revocation list. If you have added one, set ETCD_CLIENT_CRL_FILE instead.
+        - {name: ETCD_MARTLET_STANDBY_CLIENTS, value: all}
         - {name: ETCD_LISTEN_PEER_URLS, value: "https://@ADDRESS@:12380"}
         - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "https://@ADDRESS@:12380"}
         - {name: ETCD_PEER_CLIENT_CERT_AUTH, value: "true"}

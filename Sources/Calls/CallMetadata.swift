@@ -46,8 +46,8 @@ public struct PeerInfo: Sendable {
     public var address: String
     /// The common name of the verified client certificate.
     public var certificateCommonName: String?
-    /// Whether there is such a certificate, with or without a common name.
-    package var hasCertificate = false
+    /// The key digest of the CA at the end of that certificate's chain; nil without a certificate.
+    package var certificateIssuer: String?
     /// Whether that certificate is from a CA that is trusted only for the names of users.
     package var isGuest = false
     /// Nil unless the member manages a CA.

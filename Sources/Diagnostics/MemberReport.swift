@@ -370,6 +370,9 @@ package struct ClusterReport: FieldMessage {
 
     package init(reports: [MemberReport]) { self.reports = reports }
 
+    /// Whether the responding member manages a CA, and so admits its clients by list.
+    package var managesCA: Bool { reports.first?.ca != nil }
+
     package static var empty: Self { Self(reports: []) }
 
     package mutating func visit<Fields: FieldVisitor>(_ fields: inout Fields) throws(Fields.Failure)

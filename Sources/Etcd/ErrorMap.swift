@@ -137,6 +137,10 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
         "etcdserver: permission denied: the source of this standby requires a client certificate"
     case sourceNeedsLogin =
         "etcdserver: permission denied: the source of this standby requires a login, and its users are not copied"
+    case sourceClientsUnknown =
+        "etcdserver: permission denied: this standby needs its source's --client-crl-file, or --martlet-standby-clients=all"
+    case sourceManagesCA =
+        "etcdserver: permission denied: this standby accepts no certificate from the managed CA of its source"
     case rollbackInProgress = "etcdserver: users and roles cannot change during a rollback"
     case sourceAlarm = "etcdserver: this alarm is the source's: disarm it there"
     case leaseTooLarge =
@@ -167,7 +171,8 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
         case .leaseNotFound, .memberNotFound, .unknownHealthService:
             .notFound
         case .permissionDenied, .snapshotsGrantRequired, .operatorGrantRequired,
-            .administratorRequired, .hostNotAdmitted, .sourceNeedsCertificate, .sourceNeedsLogin:
+            .administratorRequired, .hostNotAdmitted, .sourceNeedsCertificate, .sourceNeedsLogin,
+            .sourceClientsUnknown, .sourceManagesCA:
             .permissionDenied
         case .noSpace, .responseTooLarge, .responseDropped:
             .resourceExhausted

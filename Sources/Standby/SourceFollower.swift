@@ -63,7 +63,12 @@ package final class SourceFollower {
             task = store.task?.number
             if let result = anonymousTrial?(), result != .pending {
                 anonymousTrial = nil
-                if result == .refused, session == nil {
+                var isProof = result == .refused
+                #if SIMULATION
+                    if StandbyBug.outageCloses.isPlanted { isProof = result != .admitted }
+                    if StandbyBug.lateDemandIgnored.isPlanted { isProof = false }
+                #endif
+                if isProof, session == nil {
                     try store.apply(.sourceNeedsCertificate(true))
                 }
             }

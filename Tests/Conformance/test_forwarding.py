@@ -221,8 +221,8 @@ def test_it_is_no_open_door_to_a_source_with_certificates(stack, follow, tmp_pat
     standby, _ = follow(source, *flags)
     refused("forward", "on", "--yes", at(standby), saying="requires none")
     standby.stop()
-    closed = stack.enter_context(Server(standby.flags, certificates=files, client_cert_auth=True,
-                                        data_dir=standby.data_dir))
+    closed = stack.enter_context(Server([*standby.flags, "--martlet-standby-clients=all"], certificates=files,
+                                        client_cert_auth=True, data_dir=standby.data_dir))
     tls = (at(closed), f"--cacert={files.ca}", f"--cert={files.client_cert}", f"--key={files.client_key}")
     refused("forward", "on", *tls, saying="nothing was changed")
     martlet("forward", "on", "--yes", *tls)

@@ -239,7 +239,7 @@ def start_standby(source: Cluster, stack: ExitStack) -> tuple[Cluster, tuple[str
              f"user=root:{ROOT_PASSWORD}")
     standby = stack.enter_context(Cluster(3, certificates=files, flags=(
         *source.flags, "--martlet-anonymous-status", f"--martlet-standby-of={source.endpoints}",
-        *(f"--martlet-standby-{each}" for each in login))))
+        "--martlet-standby-clients=all", *(f"--martlet-standby-{each}" for each in login))))
     return standby, (f"--endpoints={standby.endpoints}", *(f"--{each}" for each in login))
 
 

@@ -9,12 +9,13 @@ import pytest
 from auth import Auth
 from client import Client, rejected
 from forgery import files, reads
-from launch.certs import Authority
+from launch.certs import Authority, Pair
 from launch.flags import member_flags, tls_flags
 from launch.processes import Process, wait_until
 from managed_hosts import credentials
-from migration import martlet, tool
-from server import Server, free_port
+from migration import martlet, refused, tool
+from releases import older_release, version_of
+from server import Certificates, Server, binary, free_port
 from standbys import at, state, wait_following
 from status import status
 
@@ -85,6 +86,89 @@ def test_it_closes_when_the_source_begins_to_require_certificates_and_not_when_i
             wait_until(lambda: "standby-closed" in findings(standby), "the standby closes")
     finally:
         etcd.process.kill()
+
+
+class TrustingStandby(Server):
+    """A standby that is configured by flags, and trusts both its own CA and that of its source's clients."""
+
+    def __init__(self, folder, url, ca, login, **more):
+        own = Authority(folder / "own-ca")
+        server, self.own = own.issue("server", ["127.0.0.1"]), own.issue("own", [])
+        self.both = folder / "both.pem"
+        self.both.write_text(own.cert.read_text() + ca.read_text())
+        super().__init__([f"--martlet-standby-of={url}", f"--martlet-standby-cacert={ca}",
+                          f"--martlet-standby-cert={login.cert}", f"--martlet-standby-key={login.key}"],
+                         certificates=Certificates(self.both, server.cert, server.key, *[server.cert] * 4),
+                         client_cert_auth=True, **more)
+        self.access = at(self), f"--cacert={self.both}", f"--cert={self.own.cert}", f"--key={self.own.key}"
+        wait_until(lambda: self.read_as(self.own) == "ok", "the copy")
+
+    def read_as(self, pair):
+        with Client(self.endpoint, credentials=credentials(self.both, pair.cert, pair.key), seconds=5) as client:
+            try:
+                client.range(b"/secret", serializable=True)
+            except grpc.RpcError as error:
+                return error.details()
+        return "ok"
+
+    def restart_with(self, flag):
+        self.flags.append(flag)
+        self.restart()
+        self.flags.pop()
+
+    def advice(self):
+        return {each["id"]: each["fix"] for each in status(*self.access)["findings"]}
+
+
+def test_flags_must_say_which_certificates_of_the_source_count(tmp_path):
+    etcd = SecuredEtcd(tmp_path, "127.0.0.1")
+    try:
+        with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own) as standby:
+            assert "needs its source's --client-crl-file" in standby.read_as(etcd.leaked)
+            assert "--martlet-standby-clients=all" in standby.advice()["standby-closed"]
+            for words in ["forward", "on", "--yes"], ["promote"]:
+                refused(*words, *standby.access, saying="nothing was changed.*--client-crl-file")
+            standby.restart_with(f"--client-crl-file={etcd.ca.revoke(etcd.leaked)}")
+            assert standby.read_as(etcd.own) == "ok" and standby.read_as(etcd.leaked) != "ok"
+            standby.restart_with("--martlet-standby-clients=all")
+            assert standby.read_as(etcd.leaked) == "ok"
+            assert not {"standby-closed", "etcd-ca"} & standby.advice().keys()
+            etcd.process.kill()
+            standby.restart()
+            assert "needs its source's --client-crl-file" in standby.read_as(etcd.leaked)
+            martlet("promote", "--force", "--yes", *standby.access)
+    finally:
+        etcd.process.kill()
+
+
+@pytest.mark.target("upgrade")
+def test_a_standby_of_an_older_release_keeps_its_clients_with_a_finding(tmp_path):
+    if version_of(older_release()) >= (0, 13, 0):
+        pytest.skip("the older release asks for the source's revocation list")
+    etcd = SecuredEtcd(tmp_path, "127.0.0.1")
+    try:
+        with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own, executable=older_release()) as standby:
+            standby.executable = binary()
+            standby.restart()
+            wait_until(lambda: "etcd-ca" in standby.advice(), "the finding")
+            assert standby.read_as(etcd.leaked) == "ok"
+            standby.restart_with(f"--client-crl-file={etcd.ca.revoke(etcd.leaked)}")
+            assert standby.read_as(etcd.leaked) != "ok" and "etcd-ca" not in standby.advice()
+    finally:
+        etcd.process.kill()
+
+
+@pytest.mark.cluster
+@pytest.mark.netns
+def test_no_flag_lets_in_the_certificates_of_a_managed_source(managed):
+    [source] = managed.cluster(1)
+    source.run("ca", "issue", "site", f"--out={(site := managed.folder / 'site')}", "--grant=snapshots")
+    login = Pair(*files(site))
+    with TrustingStandby(managed.folder, f"https://{source.address}:2379", site / "ca.pem", login) as standby:
+        standby.restart_with("--martlet-standby-clients=all")
+        assert "no certificate from the managed CA of its source" in standby.read_as(login)
+        assert standby.read_as(standby.own) == "ok"
+        assert "a CA of its own" in standby.advice()["standby-closed"]
 
 
 @pytest.mark.cluster

@@ -133,6 +133,14 @@ struct ErrorMapTests {
             .sourceNeedsLogin, 7,
             "etcdserver: permission denied: the source of this standby requires a login, and its users are not copied"
         ),
+        (
+            .sourceClientsUnknown, 7,
+            "etcdserver: permission denied: this standby needs its source's --client-crl-file, or --martlet-standby-clients=all"
+        ),
+        (
+            .sourceManagesCA, 7,
+            "etcdserver: permission denied: this standby accepts no certificate from the managed CA of its source"
+        ),
         (.unhealthy, 14, "etcdserver: unhealthy cluster"),
         (.corrupt, 15, "etcdserver: corrupt cluster"),
         (.notSupportedForLearner, 9, "etcdserver: rpc not supported for learner"),

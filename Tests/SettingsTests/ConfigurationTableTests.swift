@@ -91,7 +91,7 @@ import Testing
         "martlet-standby-of", "martlet-standby-cacert", "martlet-standby-cert",
         "martlet-standby-key", "martlet-standby-insecure-skip-tls-verify", "martlet-standby-user",
         "martlet-standby-password", "martlet-standby-compare-interval",
-        "martlet-standby-discover-members",
+        "martlet-standby-discover-members", "martlet-standby-clients",
         "martlet-discovery-service", "martlet-join-token-file", "martlet-log-retention-bytes",
         "martlet-members", "martlet-memory-limit", "martlet-plain-values",
         "martlet-snapshot-bytes-per-second", "martlet-snapshot-format", "martlet-cleanup-interval",

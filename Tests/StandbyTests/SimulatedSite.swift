@@ -48,6 +48,7 @@ final class SimulatedSite {
         var limits = RouterLimits()
         limits.version = Product.etcdVersion
         let rig = RouterRig(beside: world[member], limits: limits)
+        rig.router.context.reporter = { _, _, respond in respond([]) }
         rig.loop.pass(milliseconds: world.now)
         return rig
     }

@@ -36,7 +36,11 @@ final class SourceNetwork {
                 !isRelay
                 && (!simulation.isLinkUp || simulation.cutOffMember == member
                     || simulation.isStopping)
-            if isCut || network.site(seenBy: member).routers[port] !== rig { isBroken = true }
+            if isCut || simulation.sourceTLS?.refusesStandby == true
+                || network.site(seenBy: member).routers[port] !== rig
+            {
+                isBroken = true
+            }
             return !isBroken
         }
 

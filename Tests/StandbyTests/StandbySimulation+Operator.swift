@@ -33,7 +33,7 @@ extension StandbySimulation {
         try require(!calls.contains(.hashKV), "the standby has made the source scan its database")
     }
 
-    private func awaitPhase(_ phase: StandbyRecord.Phase) throws {
+    func awaitPhase(_ phase: StandbyRecord.Phase) throws {
         try run(until: "phase \(phase.name)") { try standby.record().phase == phase }
     }
 

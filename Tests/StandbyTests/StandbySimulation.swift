@@ -23,6 +23,8 @@ final class StandbySimulation: StandbyHost {
     var source: SimulatedSite
     let standby: SimulatedSite
     var isLinkUp = true
+    /// Nil for a source without TLS.
+    var sourceTLS: SourceTLS?
     /// A member of the standby that cannot reach the source.
     var cutOffMember: Int?
     /// Makes the relays find the last check of the users that much older.
@@ -159,7 +161,10 @@ final class StandbySimulation: StandbyHost {
 
     var options: StandbyOptions {
         var settings = StandbySettings()
-        settings.endpoints = (0..<3).map { EndpointURL(scheme: .http, host: "source", port: $0) }
+        settings.endpoints = (0..<3).map {
+            EndpointURL(scheme: sourceTLS == nil ? .http : .https, host: "source", port: $0)
+        }
+        settings.certFile = sourceTLS?.hasCertificate == true ? "standby.pem" : ""
         settings.compareInterval = .seconds(8)
         // With so little memory, a command has a few changes, and a watch soon overflows into a file.
         var options = StandbyOptions(
@@ -345,7 +350,14 @@ final class StandbySimulation: StandbyHost {
     }
 
     func readQuota(at endpoint: EndpointURL) -> () -> SourceQuota { { .unknown } }
-    func tryWithoutCertificate(at endpoint: EndpointURL) -> () -> AnonymousTrial { { .admitted } }
+
+    func tryWithoutCertificate(at endpoint: EndpointURL) -> () -> AnonymousTrial {
+        let end = now.advanced(milliseconds: UInt64(random(300)))
+        let isLost = !isLinkUp || random(100) < sourceTLS?.lostTrialsPercent ?? 0
+        let result: AnonymousTrial =
+            isLost ? .unknown : sourceTLS?.requiresCertificate == true ? .refused : .admitted
+        return { [unowned self] in now < end ? .pending : result }
+    }
 
     func backUp(revision: Int64) -> BackupState {
         guard makesBackups else { return .notConfigured }

@@ -106,6 +106,15 @@ import Testing
         }
     }
 
+    private static func runAccess(seed: UInt64) throws {
+        try run(seed: seed) { try $0.runAccess(hasCertificate: seed.isMultiple(of: 2)) }
+    }
+
+    @Test("standby: it closes when its source requires certificates, and not for an outage")
+    func access() throws {
+        try modelSeeds(default: 1...2).forEach(Self.runAccess)
+    }
+
     #if SIMULATION
         /// A bug that needs a certain accident is first sought with a seed that has it.
         private static let firstSeeds: [StandbyBug: UInt64] = [
@@ -115,7 +124,7 @@ import Testing
             .unknownOutcomeIgnored: 6,
             .directWritesIgnored: 5, .switchWithoutHold: 5, .heldWriteFails: 5, .historyNotKept: 5,
             .leasesNotReconciled: 5, .lateCallsIgnored: 7, .deletionOvertakes: 9,
-            .targetUnchecked: 8,
+            .targetUnchecked: 8, .outageCloses: 1, .lateDemandIgnored: 1,
         ]
 
         @Test(
@@ -133,6 +142,7 @@ import Testing
                         case .promotion: try Self.runRelay(seed: seed)
                         case .outages: try Self.run(seed: seed) { try $0.runOutages() }
                         case .rollback: try Self.runRollback(seed: seed)
+                        case .access: try Self.runAccess(seed: seed)
                         }
                     }
                 }

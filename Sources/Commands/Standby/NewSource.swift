@@ -69,7 +69,7 @@ struct NewSource {
             _ = try client.call(.userList, IntegerList.empty) as ReceivedHeaderResponse
             list = try client.call(.memberList, MemberListRequest.empty)
             let report: ClusterReport? = try client.callIfImplemented(.report, ReportRequest.empty)
-            managesCA = report?.reports.first?.ca != nil
+            managesCA = report?.managesCA == true
         } catch {
             throw .refused(
                 "nothing was changed, because the source cannot be used with the role root: \(error)"

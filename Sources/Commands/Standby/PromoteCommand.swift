@@ -92,6 +92,7 @@ enum PromoteCommand {
     ) throws(CommandError) {
         var request = try Self.request(flags)
         let waitSecondsMax = try flags.duration("wait").components.seconds
+        try client.checkSourceClients(record)
         guard !record.relays else {
             let quiet = request.derivesQuietPeriod ? 60 : request.quietMilliseconds / 1000
             return try cutOver(

@@ -51,6 +51,7 @@ enum RelayCommands {
             )
         }
         guard record.phase == .following else { throw record.wrongPhase }
+        try client.checkSourceClients(record)
         if try states(in: try client.settledSurvey()).contains(where: \.verifiesCertificates),
             !record.relays
         {

@@ -55,6 +55,17 @@ struct StandbyClient {
         Survey(reports: (try client.call(.report, ClusterReport.empty) as ClusterReport).reports)
     }
 
+    /// Refuses to let clients move here while a member cannot tell which of their certificates the source refuses.
+    func checkSourceClients(_ record: StandbyRecord) throws(CommandError) {
+        guard record.sourceClients != .kept, let finding = try survey().sourceClients else {
+            return
+        }
+        throw .refused(
+            RowText.line(
+                (["nothing was changed.", finding.summary] + finding.evidence + [finding.fix])
+                    .joined(separator: " ")))
+    }
+
     /// Gives the members a moment to fetch the source's credentials, as after a join, and to check its login.
     func settledSurvey() throws(CommandError) -> Survey {
         var poll = Poll(seconds: Self.settleSeconds)

@@ -121,6 +121,9 @@ package struct RelayState: FieldMessage {
     package var isReady = false
     /// Whether its client ports verify certificates.
     package var verifiesCertificates = false
+    /// Whether they trust the CA of the source's clients, and whether its flags say which of those count.
+    package var trustsSourceCA = false
+    package var vetsSourceClients = false
     /// The source's alarms, and the size of the database of the member that it uses.
     package var sourceAlarms: [String] = []
     package var sourceBytes: Int64 = 0
@@ -138,6 +141,8 @@ package struct RelayState: FieldMessage {
         try fields.field(5, &sourceAlarms)
         try fields.field(6, &sourceBytes)
         try fields.field(7, &target)
+        try fields.field(8, &trustsSourceCA)
+        try fields.field(9, &vetsSourceClients)
     }
 }
 

@@ -151,6 +151,20 @@ package struct StandbyRecord: FieldMessage, Hashable {
         package var hasSourceData: Bool { self == .following || self == .stopped }
     }
 
+    /// What a member without a managed CA does with a certificate from the CA of its source's clients.
+    package struct SourceClients: OpenEnum {
+        package let rawValue: Int32
+
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        /// The cluster has served clients before it began to follow with this release, and keeps them.
+        package static let kept = SourceClients(rawValue: 0)
+        /// The source may have revoked it, so the member's flags must say which ones count.
+        package static let byFlags = SourceClients(rawValue: 1)
+        /// The source admits keys by a list that no flag can follow.
+        package static let refused = SourceClients(rawValue: 2)
+    }
+
     package var phase = Phase.none
     /// Counts the changes of `phase`, so that a command from before a change is refused.
     package var epoch: UInt64 = 0
@@ -202,6 +216,7 @@ package struct StandbyRecord: FieldMessage, Hashable {
     package var sourceNeedsCertificate = false
     /// Whether the source has refused the standby for want of a user, while the standby had no authentication.
     package var sourceNeedsLogin = false
+    package var sourceClients = SourceClients.kept
 
     package static var empty: Self { Self() }
 
@@ -240,6 +255,18 @@ package struct StandbyRecord: FieldMessage, Hashable {
         try fields.field(31, &rollback)
         try fields.field(32, &sourceNeedsCertificate)
         try fields.field(33, &sourceNeedsLogin)
+        try fields.field(34, &sourceClients)
+    }
+}
+
+extension StandbyRecord {
+    /// Why a member refuses a certificate from the CA of the source's clients; nil if it does not.
+    ///
+    /// - Parameter isVetted: whether its flags say which of them the source refuses.
+    package func refusalOfSourceClients(isVetted: Bool) -> EtcdError? {
+        guard sourceNeedsCertificate, sourceClients != .kept else { return nil }
+        return sourceClients == .byFlags
+            ? (isVetted ? nil : .sourceClientsUnknown) : .sourceManagesCA
     }
 }
 

@@ -49,6 +49,21 @@ extension StandbySettings {
         return true
     }
 
+    /// The key digests of the CAs above the client certificate, which the source evidently accepts for clients.
+    ///
+    /// - Parameter file: has further CAs, besides those of the source's servers.
+    package func clientAuthorities(alsoIn file: String) -> Set<String> {
+        guard !certFile.isEmpty else { return [] }
+        var chain = readableCertificates(in: certFile)
+        var candidates = [caFile, file].flatMap(readableCertificates)
+        while let index = candidates.firstIndex(where: { ca in
+            chain.contains { $0.isSigned(by: ca) }
+        }) {
+            chain.append(candidates.remove(at: index))
+        }
+        return Set(chain.map(\.keyDigest))
+    }
+
     var usesTLS: Bool { endpoints.contains(where: \.scheme.isSecure) }
 
     package func target(_ url: EndpointURL) -> ClientTarget {

@@ -10,8 +10,8 @@ package struct Credentials: Equatable, Sendable {
     package var token: String?
     /// The common name of the client's verified certificate, if certificate authentication is enabled.
     package var commonName: String?
-    /// Whether the connection has a verified certificate, even if that names no user.
-    package private(set) var hasCertificate = false
+    /// The key digest of the CA of the connection's certificate, even if that names no user; nil without one.
+    package private(set) var issuer: String?
     /// Whether that certificate is from another CA than the managed one, and so names only a user.
     package private(set) var isGuest = false
     /// What that certificate allows; only a member with a managed CA checks this.
@@ -28,7 +28,7 @@ package struct Credentials: Equatable, Sendable {
     /// The credentials of a connection; the caller decides whether its certificate names a user.
     package init(of peer: PeerInfo, token: String? = nil, commonName: String? = nil) {
         self.init(token: token, commonName: commonName)
-        hasCertificate = peer.hasCertificate
+        issuer = peer.certificateIssuer
         isGuest = peer.isGuest
         rights = peer.rights
     }

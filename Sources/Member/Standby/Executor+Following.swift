@@ -91,6 +91,7 @@ extension Executor {
         case .members(let urls): standby.memberURLs = urls
         case .sourceNeedsCertificate(let isNeeded): standby.sourceNeedsCertificate = isNeeded
         case .sourceNeedsLogin(let isNeeded): standby.sourceNeedsLogin = isNeeded
+        case .sourceClients(let rule): standby.sourceClients = rule
         case .reachability(let isReached):
             standby.unreachableTerm = isReached ? 0 : batch.term.rawValue
             standby.volunteer = 0

@@ -147,6 +147,8 @@ extension Executor {
         standby.enter(.promoted)
         standby.promotedRevision = keys.revision
         standby.relay = .empty
+        // The flags alone decide from here on, and a rollback must not cut off the clients that they admit.
+        standby.sourceClients = .kept
         #if SIMULATION
             if StandbyBug.leasesNotRestarted.isPlanted { return }
         #endif

@@ -73,17 +73,26 @@
         /// etcd's keys are not compared before the replay.
         case targetUnchecked
 
+        // These need a source that begins to require client certificates.
+        /// A standby without a certificate takes an outage of the source for a refusal.
+        case outageCloses
+        /// A standby without a certificate stays open after the source has refused it.
+        case lateDemandIgnored
+        /// A standby follows although it could not find out whether the source requires a certificate.
+        case failedTrialIgnored
+
         // Set before a run begins, in a process that runs nothing else.
         package nonisolated(unsafe) static var planted: StandbyBug?
 
         package var isPlanted: Bool { Self.planted == self }
 
-        package enum Scenario { case following, promotion, outages, rollback }
+        package enum Scenario { case following, promotion, outages, rollback, access }
 
         /// The part of the simulation that can find the bug.
         package var scenario: Scenario {
             let starts: [(Self, Scenario)] = [
-                (.switchWithoutHold, .rollback), (.eventsWaitForCalls, .outages),
+                (.outageCloses, .access), (.switchWithoutHold, .rollback),
+                (.eventsWaitForCalls, .outages),
                 (.revisionNotAwaited, .promotion),
             ]
             return starts.first { start, _ in Self.allCases.drop { $0 != start }.contains(self) }?.1

@@ -1,5 +1,5 @@
 // SourceDemands.swift: keeps a standby from serving clients that its source would refuse.
-// Belongs here: who is refused. Never here: proving what the source demands (SourceFollower.swift).
+// Belongs here: who is refused. Never here: proving what the source demands (SourceClient+Demands.swift).
 
 internal import Calls
 internal import Etcd
@@ -9,10 +9,27 @@ internal import Storage
 
 /// Confined to its event loop.
 final class SourceDemands {
+    /// Everything that decides about a caller; the default refuses nobody.
+    struct Rules: Equatable {
+        fileprivate var needsCertificate = false
+        fileprivate var needsLogin = false
+        /// By the key digest of a CA.
+        fileprivate var refusals: [String: EtcdError] = [:]
+
+        /// Nil if the source would show the caller its data; a managed CA's administrator has the disk anyway.
+        func refusal(of credentials: Credentials) -> EtcdError? {
+            guard credentials.rights != .administrator else { return nil }
+            if needsCertificate {
+                guard let issuer = credentials.issuer else { return .sourceNeedsCertificate }
+                if let refusal = refusals[issuer] { return refusal }
+            }
+            return needsLogin ? .sourceNeedsLogin : nil
+        }
+    }
+
     private let context: ServiceContext
-    private var needsCertificate = false
-    private var needsLogin = false
-    /// The applied index at which they were read.
+    private var record = StandbyRecord.empty
+    /// The applied index at which the record was read.
     private var index: LogIndex?
 
     init(context: ServiceContext) { self.context = context }
@@ -20,27 +37,31 @@ final class SourceDemands {
     /// Whether the cluster is read-only, so that `check` may refuse a client.
     var mayApply: Bool { context.status.published.access != .readWrite }
 
-    /// Refuses a caller to whom the source would show no data; a managed CA's administrator has the disk anyway.
     func check(_ credentials: Credentials) throws(CallFailure) {
-        guard mayApply, credentials.rights != .administrator else { return }
-        let hasUsers = context.status.published.authMark.isEnabled
-        guard !credentials.hasCertificate || !hasUsers else { return }
+        if let refusal = try rules().refusal(of: credentials) { throw CallFailure(refusal) }
+    }
+
+    func rules() throws(CallFailure) -> Rules {
+        var rules = Rules()
+        guard mayApply else { return rules }
         try refresh()
-        if needsCertificate, !credentials.hasCertificate {
-            throw CallFailure(.sourceNeedsCertificate)
+        // A demoted cluster has its own data.
+        guard record.phase != .demoted else { return rules }
+        rules.needsCertificate = record.sourceNeedsCertificate
+        rules.needsLogin = record.sourceNeedsLogin && !context.status.published.authMark.isEnabled
+        let trust = context.status.relay.trust
+        if let refusal = record.refusalOfSourceClients(isVetted: trust.isVetted) {
+            for issuer in trust.authorities { rules.refusals[issuer] = refusal }
         }
-        if needsLogin, !hasUsers { throw CallFailure(.sourceNeedsLogin) }
+        return rules
     }
 
     private func refresh() throws(CallFailure) {
         let applied = context.status.published.applied
         guard applied != index, context.status.published.totalBytes > 0 else { return }
-        let record = try context.reading { (keys, _) throws(StorageError) in
+        record = try context.reading { (keys, _) throws(StorageError) in
             try StandbyRecord(storedOn: keys.connection)
         }
-        // A demoted cluster has its own data.
-        needsCertificate = record.sourceNeedsCertificate && record.phase != .demoted
-        needsLogin = record.sourceNeedsLogin && record.phase != .demoted
         index = applied
     }
 }

@@ -16,6 +16,8 @@ final class WatchService {
     /// The version of the permissions that the unconfirmed watches were last checked against.
     private var reviewedAuthMark: AuthMark?
     private let demands: SourceDemands
+    /// The rules that all streams with a watch have passed.
+    private var reviewedRules = SourceDemands.Rules()
     let hub: WatchHub
 
     init(
@@ -40,6 +42,8 @@ final class WatchService {
             switch request {
             case .none: break
             case .create(let create):
+                // The router has checked this call by the present rules.
+                reviewDemands()
                 let refusal = refusal(call, create)
                 let admission = refusal == nil ? admissions.admit() : 0
                 try hub.create(create, on: stream, refusal: refusal, admission: admission)
@@ -75,18 +79,26 @@ final class WatchService {
 
     /// Ends the streams that have lost permission, and returns the hub for delivering events.
     func reviewedHub() -> WatchHub {
-        for stream in demands.mayApply ? hub.streams : [] {
-            do throws(CallFailure) {
-                try demands.check(stream.call.credentials)
-            } catch {
-                replicaClient.end(stream.call, error.status)
-            }
-        }
+        if demands.mayApply, !hub.streams.isEmpty { reviewDemands() }
         if admissions.hasUnconfirmed {
             review()
             confirm()
         }
         return hub
+    }
+
+    /// Ends the streams that a standby's source would refuse, if its demands have changed.
+    private func reviewDemands() {
+        do throws(CallFailure) {
+            let rules = try demands.rules()
+            guard exchange(&reviewedRules, with: rules) != rules else { return }
+            for stream in hub.streams {
+                guard let refusal = rules.refusal(of: stream.call.credentials) else { continue }
+                replicaClient.end(stream.call, refusal.status)
+            }
+        } catch {
+            for stream in hub.streams { replicaClient.end(stream.call, error.status) }
+        }
     }
 
     private func confirm() {

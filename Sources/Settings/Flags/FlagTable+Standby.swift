@@ -12,6 +12,8 @@ package struct StandbySettings: Sendable, Equatable {
     package var certFile = ""
     package var keyFile = ""
     package var skipsVerification = false
+    /// Whether the operator has said that the source refuses no certificate from its clients' CA.
+    package var acceptsAllClients = false
     package var discoversMembers = false
     package var user = ""
     package var password = ""
@@ -93,6 +95,16 @@ extension FlagTable {
             value: .text(\.standby.password),
             help: "Password of that user. Prefer the environment variable."),
         Flag(
+            "martlet-standby-clients", default: "", group: .standby,
+            value: .custom("word") { text, configuration throws(ValueError) in
+                guard ["", "all"].contains(text) else { throw ValueError(expected: "all") }
+                configuration.standby.acceptsAllClients = text == "all"
+            },
+            help: """
+                Set to all if the source has revoked or excluded no client certificate. Without this or \
+                --client-crl-file, a new standby serves no keys to a certificate from the CA of the source's clients.
+                """),
+        Flag(
             "martlet-standby-compare-interval", default: "5m", group: .standby,
             value: .period(\.standby.compareInterval),
             help:
@@ -105,7 +117,8 @@ extension Configuration {
     mutating func checkStandby(_ given: GivenSettings) throws(ConfigurationError) {
         guard standby.isOn else {
             // With an unset variable as the source, a new member would otherwise serve an empty store.
-            for flag in FlagTable.standby {
+            // The choice of clients also applies to a source that a cluster setting names.
+            for flag in FlagTable.standby where flag.name != "martlet-standby-clients" {
                 guard let setting = given.setting(flag.name), !setting.text.isEmpty else {
                     continue
                 }

@@ -3,6 +3,7 @@
 // An outage of the source proves nothing, and leaves the record as it is.
 
 internal import Calls
+internal import Diagnostics
 internal import Etcd
 internal import Member
 internal import Settings
@@ -12,17 +13,34 @@ extension SourceClient {
     func checkCertificateDemand() throws(StandbyFailure) {
         var trial = AnonymousTrial.admitted
         if endpoint.scheme.isSecure, !store.options.settings.certFile.isEmpty {
+            try noteSourceClients()
             // Asking again would only add a warning to the source's log.
             if store.record.sourceNeedsCertificate { return }
             let result = store.host.tryWithoutCertificate(at: endpoint)
             while result() == .pending { try store.wait(milliseconds: 5) }
             trial = result()
         }
+        #if SIMULATION
+            if StandbyBug.failedTrialIgnored.isPlanted, trial == .unknown { return }
+        #endif
         guard trial != .unknown else {
             throw .failed("cannot find out whether it requires a client certificate")
         }
         guard store.record.sourceNeedsCertificate != (trial == .refused) else { return }
         try store.apply(.sourceNeedsCertificate(trial == .refused))
+    }
+
+    /// Records, before a new standby's first copy, whether flags can say which certificates the source refuses.
+    private func noteSourceClients() throws(StandbyFailure) {
+        guard store.record.phase == .copying, store.record.sourceClusterID == 0 else { return }
+        var managesCA = false
+        do throws(StandbyFailure) {
+            managesCA = (try call(.report) as ClusterReport).managesCA
+        } catch .refused(let status) {
+            guard status.code == .unimplemented else { throw .refused(status) }
+        }
+        let rule: StandbyRecord.SourceClients = managesCA ? .refused : .byFlags
+        if rule != store.record.sourceClients { try store.apply(.sourceClients(rule)) }
     }
 }
 

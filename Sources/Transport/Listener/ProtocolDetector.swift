@@ -73,7 +73,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, @u
             }
             peer.certificateCommonName = handshake.commonName
             peer.isGuest = handshake.isGuest
-            peer.hasCertificate = handshake.certificateCount > 0
+            peer.certificateIssuer = handshake.admission?.issuer
             peer.managedRights = handshake.admission?.rights
             certificateCount = handshake.certificateCount
             switch handshake.applicationProtocol {

@@ -37,6 +37,8 @@ package final class ClientCertificates: Sendable {
     struct Admission {
         /// The number to pass to `closed`.
         let number: UInt64
+        /// See `PresentedKey.issuer`.
+        let issuer: String
         /// Nil without a policy.
         let rights: ConnectionRights?
         /// Whether the key may use the peer port, whose handshake tells a host why it is refused.
@@ -132,7 +134,9 @@ package final class ClientCertificates: Sendable {
             state.inUse[entry, default: 0] += 1
             state.count += 1
             state.open[state.count] = connection
-            return Admission(number: state.count, rights: connection.rights, isPeer: !isRefused)
+            return Admission(
+                number: state.count, issuer: key.issuer, rights: connection.rights,
+                isPeer: !isRefused)
         }
     }
 

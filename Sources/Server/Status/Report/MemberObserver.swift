@@ -284,6 +284,13 @@ final class MemberObserver: Sendable {
         report.isConfigured = source.isOn
         report.relay?.misconfiguration = followed.relayMisconfiguration ?? ""
         report.relay?.verifiesCertificates = configuration.requiresClientCertificate
+        let trust = status.relay.trust
+        report.relay?.vetsSourceClients = trust.isVetted
+        report.relay?.trustsSourceCA =
+            report.record.phase.hasSourceData && !trust.authorities.isEmpty
+            && readableCertificates(in: configuration.trustedCAFile).contains {
+                trust.authorities.contains($0.keyDigest)
+            }
         report.relay?.target = .with {
             $0.endpoints = source.endpoints.map(\.description)
             $0.requestBytesMax = Int64(configuration.requestBytesMax)
