@@ -84,69 +84,11 @@ extension Survey {
 
     var standbyFindings: [Finding] {
         [
-            standbyPromoted ?? standbyPhase, standbyClosed ?? sourceClients, standbyFlags,
+            standbyPromoted ?? standbyPhase, closedPorts, sourceClients, standbyFlags,
             relayFinding,
             sourceFinding,
             rollbackFinding,
         ].compactMap { $0 }
-    }
-
-    private var standbyClosed: Finding? {
-        guard let record = standby?.report.record, record.phase.hasSourceData else { return nil }
-        if record.sourceNeedsLogin {
-            return Finding(
-                .standbyClosed, impact: .critical,
-                summary:
-                    "The standby refuses its clients, because its source has enabled authentication.",
-                evidence: ["Without a login there, it cannot copy the source's users."],
-                fix:
-                    "Give it a user of the source with the role root: see \"Change the source or its login\" in "
-                    + "Standby.md.")
-        }
-        let open = reporting.filter {
-            $0.report.standby?.relay?.verifiesCertificates == false
-        }
-        guard record.sourceNeedsCertificate, !open.isEmpty else { return nil }
-        return Finding(
-            .standbyClosed, impact: .degradation,
-            summary:
-                "The standby serves keys only to clients with a certificate, as its source does.",
-            evidence: open.map { "\($0.name) does not ask its clients for one." },
-            fix:
-                "To read from it, create it again with \"martlet cluster create --standby-of\". Its backups and its "
-                + "promotion do not need that.")
-    }
-
-    /// About members without a managed CA that trust the CA of their source's clients.
-    package var sourceClients: Finding? {
-        guard let record = standby?.report.record, record.sourceNeedsCertificate else { return nil }
-        let concerned = reporting.filter {
-            guard let relay = $0.report.standby?.relay, relay.trustsSourceCA else { return false }
-            return !relay.vetsSourceClients || record.sourceClients == .refused
-        }
-        guard !concerned.isEmpty else { return nil }
-        let evidence = concerned.map {
-            "The --trusted-ca-file of \($0.name) has the CA of the source's clients."
-        }
-        let choice =
-            "Restart those members with the source's --client-crl-file, or with --martlet-standby-clients=all if "
-            + "the source has revoked or excluded no certificate."
-        let replacement =
-            "give the standby a CA of its own, and its clients certificates from that."
-        guard record.sourceClients != .kept else {
-            return Finding(
-                .etcdCA, impact: .risk,
-                summary:
-                    "The standby accepts every certificate from its source's CA, even one that the source refuses.",
-                evidence: evidence, fix: "\(choice) If the source has a managed CA, \(replacement)")
-        }
-        return Finding(
-            .standbyClosed, impact: .degradation,
-            summary:
-                "The standby serves no keys to its source's clients, because it cannot tell which are revoked.",
-            evidence: evidence,
-            fix: record.sourceClients == .byFlags
-                ? choice : "The source has a managed CA, so \(replacement)")
     }
 
     private var standbyPromoted: Finding? {

@@ -2,7 +2,7 @@
 // Belongs here: the versions that a feature waits for. Never here: recording it (Executor+Version.swift), the version
 // that etcd's clients see (Product.swift).
 
-/// The minor number of a release; a cluster has the lowest among its members.
+/// A release's major number times 1000, plus its minor number; a cluster has the lowest among its members.
 package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable {
     package let rawValue: UInt64
 
@@ -10,7 +10,9 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable 
 
     /// The version of a release such as "0.13.0".
     package init(release: String) {
-        rawValue = release.split(separator: ".").dropFirst().first.flatMap { UInt64($0) } ?? 0
+        rawValue = release.split(separator: ".").prefix(2).reduce(0) {
+            $0 * 1000 + UInt64(UInt16($1) ?? 0)
+        }
     }
 
     /// Releases up to 0.12.0 announce no version.

@@ -78,6 +78,8 @@ package protocol StandbyHost: AnyObject {
     func readQuota(at endpoint: EndpointURL) -> () -> SourceQuota
     /// Starts to try a member of the source without a certificate; the function returns the result so far.
     func tryWithoutCertificate(at endpoint: EndpointURL) -> () -> AnonymousTrial
+    /// The key digests of the CAs that the source may accept for clients; none if a managed CA's record decides.
+    var sourceAuthorities: [String] { get }
     /// Asks for a backup of the present state, which has `revision`; called repeatedly until there is one.
     func backUp(revision: Int64) -> BackupState
     /// Passes a request to the replica, without waiting for the outcome.

@@ -36,9 +36,16 @@ class SecuredEtcd:
         self.command = [*launcher, tool("etcd-3.5"), *tls,
                         *member_flags("e", folder / "etcd", self.url, peer, cluster=f"e={peer}")]
         self.process = Process(self.command, folder / "etcd.log").start()
+        self.write_secret()
+
+    def write_secret(self):
         identity = credentials(self.ca.cert, self.own.cert, self.own.key)
         with Client(self.url.removeprefix("https://"), credentials=identity) as client:
             wait_until(lambda: client.put(b"/secret", b"value"), "etcd serves", ignoring=(grpc.RpcError,))
+
+    def require_certificates(self):
+        self.process.kill()
+        self.process = Process([*self.command, f"--trusted-ca-file={self.ca.cert}"], self.process.log).start()
 
     def access(self, prefix="--"):
         return [f"{prefix}cacert={self.ca.cert}", f"{prefix}cert={self.own.cert}", f"{prefix}key={self.own.key}"]
@@ -81,8 +88,7 @@ def test_it_closes_when_the_source_begins_to_require_certificates_and_not_when_i
             wait_until(lambda: etcd.process.log.read_text().count("rejected connection") > 4, "failed handshakes")
             assert "standby-closed" not in findings(standby)
             hidden.rename(etcd.key)
-            etcd.process.kill()
-            etcd.process = Process([*etcd.command, f"--trusted-ca-file={etcd.ca.cert}"], tmp_path / "etcd.log").start()
+            etcd.require_certificates()
             wait_until(lambda: "standby-closed" in findings(standby), "the standby closes")
     finally:
         etcd.process.kill()
@@ -92,19 +98,22 @@ class TrustingStandby(Server):
     """A standby that is configured by flags, and trusts both its own CA and that of its source's clients."""
 
     def __init__(self, folder, url, ca, login, **more):
-        own = Authority(folder / "own-ca")
+        self.ca = own = Authority(folder / "own-ca", "own-ca")
         server, self.own = own.issue("server", ["127.0.0.1"]), own.issue("own", [])
         self.both = folder / "both.pem"
         self.both.write_text(own.cert.read_text() + ca.read_text())
-        super().__init__([f"--martlet-standby-of={url}", f"--martlet-standby-cacert={ca}",
-                          f"--martlet-standby-cert={login.cert}", f"--martlet-standby-key={login.key}"],
+        flags = [f"--martlet-standby-cert={login.cert}", f"--martlet-standby-key={login.key}"] if login else []
+        super().__init__([f"--martlet-standby-of={url}", f"--martlet-standby-cacert={ca}", *flags],
                          certificates=Certificates(self.both, server.cert, server.key, *[server.cert] * 4),
                          client_cert_auth=True, **more)
         self.access = at(self), f"--cacert={self.both}", f"--cert={self.own.cert}", f"--key={self.own.key}"
         wait_until(lambda: self.read_as(self.own) == "ok", "the copy")
 
+    def connect(self, pair):
+        return Client(self.endpoint, credentials=credentials(self.both, pair.cert, pair.key))
+
     def read_as(self, pair):
-        with Client(self.endpoint, credentials=credentials(self.both, pair.cert, pair.key), seconds=5) as client:
+        with self.connect(pair) as client:
             try:
                 client.range(b"/secret", serializable=True)
             except grpc.RpcError as error:
@@ -119,24 +128,52 @@ class TrustingStandby(Server):
     def advice(self):
         return {each["id"]: each["fix"] for each in status(*self.access)["findings"]}
 
+    def await_advice(self, finding):
+        """A member's report follows its record with a short delay."""
+        return wait_until(lambda: self.advice().get(finding), f"the finding {finding}")
+
 
 def test_flags_must_say_which_certificates_of_the_source_count(tmp_path):
     etcd = SecuredEtcd(tmp_path, "127.0.0.1")
     try:
         with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own) as standby:
             assert "needs its source's --client-crl-file" in standby.read_as(etcd.leaked)
-            assert "--martlet-standby-clients=all" in standby.advice()["standby-closed"]
+            assert "--martlet-standby-clients=all" in standby.await_advice("standby-closed")
             for words in ["forward", "on", "--yes"], ["promote"]:
                 refused(*words, *standby.access, saying="nothing was changed.*--client-crl-file")
+            standby.restart_with(f"--client-crl-file={standby.ca.revoke()}")
+            assert "needs its source's --client-crl-file" in standby.read_as(etcd.leaked)
             standby.restart_with(f"--client-crl-file={etcd.ca.revoke(etcd.leaked)}")
             assert standby.read_as(etcd.own) == "ok" and standby.read_as(etcd.leaked) != "ok"
             standby.restart_with("--martlet-standby-clients=all")
             assert standby.read_as(etcd.leaked) == "ok"
             assert not {"standby-closed", "etcd-ca"} & standby.advice().keys()
             etcd.process.kill()
+            standby.flags = []
             standby.restart()
             assert "needs its source's --client-crl-file" in standby.read_as(etcd.leaked)
-            martlet("promote", "--force", "--yes", *standby.access)
+            standby.await_advice("standby-closed")
+            assert "also serves the clients" in martlet("promote", "--force", "--yes", *standby.access).stdout
+            assert standby.read_as(etcd.own) == "ok"
+    finally:
+        etcd.process.kill()
+
+
+@pytest.mark.parametrize("has_login", [True, False])
+def test_a_source_that_begins_to_require_certificates_may_have_revoked_some(tmp_path, has_login):
+    etcd = SecuredEtcd(tmp_path, "127.0.0.1", asks_certificates=False)
+    try:
+        with (TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own if has_login else None) as standby,
+              standby.connect(etcd.leaked) as client):
+            watch = client.watch()
+            watch.create(b"/secret")
+            etcd.require_certificates()
+            wait_until(lambda: "--client-crl-file" in standby.read_as(etcd.leaked), "the standby closes")
+            assert standby.read_as(standby.own) == "ok"
+            if has_login:
+                etcd.write_secret()
+                with pytest.raises(grpc.RpcError, match="--client-crl-file"):
+                    watch.receive()
     finally:
         etcd.process.kill()
 
@@ -150,7 +187,7 @@ def test_a_standby_of_an_older_release_keeps_its_clients_with_a_finding(tmp_path
         with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own, executable=older_release()) as standby:
             standby.executable = binary()
             standby.restart()
-            wait_until(lambda: "etcd-ca" in standby.advice(), "the finding")
+            standby.await_advice("etcd-ca")
             assert standby.read_as(etcd.leaked) == "ok"
             standby.restart_with(f"--client-crl-file={etcd.ca.revoke(etcd.leaked)}")
             assert standby.read_as(etcd.leaked) != "ok" and "etcd-ca" not in standby.advice()
@@ -168,7 +205,7 @@ def test_no_flag_lets_in_the_certificates_of_a_managed_source(managed):
         standby.restart_with("--martlet-standby-clients=all")
         assert "no certificate from the managed CA of its source" in standby.read_as(login)
         assert standby.read_as(standby.own) == "ok"
-        assert "a CA of its own" in standby.advice()["standby-closed"]
+        assert "a CA of its own" in standby.await_advice("standby-closed")
 
 
 @pytest.mark.cluster

@@ -36,6 +36,22 @@ import Testing
         #expect(diagnosis.verdict == "degraded, tolerates no failure")
     }
 
+    @Test func membersThatDisagreeAboutTheSourcesCertificatesAreNamed() {
+        let all = reports { report in
+            var standby = StandbyReport.empty
+            standby.record.phase = .following
+            standby.record.sourceNeedsCertificate = true
+            standby.record.sourceClients = .byFlags
+            standby.relay = .with { $0.sourceTrust = report.id == 2 ? .all : .filtered }
+            report.standby = standby
+        }
+        #expect(
+            Survey(reports: all).sourceClients?.evidence == [
+                "n2 accepts every certificate from the source's CA."
+            ])
+        #expect(Survey(reports: [all[0], all[2]]).sourceClients == nil)
+    }
+
     /// The first finding if n3 and the learner n4 are down, and n1 has the newest configuration.
     private func lostQuorum(voters: [String], outgoing: [String] = []) -> Finding? {
         let all = reports {

@@ -359,6 +359,8 @@ final class StandbySimulation: StandbyHost {
         return { [unowned self] in now < end ? .pending : result }
     }
 
+    var sourceAuthorities: [String] { [] }
+
     func backUp(revision: Int64) -> BackupState {
         guard makesBackups else { return .notConfigured }
         guard random(10) == 0 else { return .pending }

@@ -61,6 +61,10 @@ enum PromoteCommand {
             ] + EndpointFlags.all),
         run: run)
 
+    private static let opening =
+        "Once it is promoted, the standby also serves the clients that it refuses for its source's sake: see "
+        + "\"martlet status\"."
+
     private static func run(_ flags: CommandFlags) throws(CommandError) {
         let isForced = try flags.boolean("force")
         try flags.refuse(
@@ -92,7 +96,11 @@ enum PromoteCommand {
     ) throws(CommandError) {
         var request = try Self.request(flags)
         let waitSecondsMax = try flags.duration("wait").components.seconds
-        try client.checkSourceClients(record)
+        if record.sourceNeedsCertificate {
+            let survey = try client.survey()
+            try survey.checkSourceClients()
+            if survey.isStandbyClosed { Console.warn("Warning: \(opening)") }
+        }
         guard !record.relays else {
             let quiet = request.derivesQuietPeriod ? 60 : request.quietMilliseconds / 1000
             return try cutOver(
@@ -176,7 +184,8 @@ enum PromoteCommand {
             throw state.record.wrongPhase
         }
         let bump = try flags.integer("bump-revision", in: 1...RevisionBump.amountMax / 2)
-        let report = try client.survey().leader?.report?.standby
+        let survey = try client.survey()
+        let report = survey.leader?.report?.standby
         let missing = max(
             0, max(report?.sourceRevision ?? 0, state.record.stopRevision) - state.header.revision)
         let period = report.map {
@@ -193,6 +202,7 @@ enum PromoteCommand {
         {
             Console.printLine("The source still responds: without --force, nothing would be lost.")
         }
+        if survey.isStandbyClosed { Console.printLine(opening) }
         guard try !flags.boolean("dry-run") else { return }
         try client.confirm("If clients still use the source, a lock can have two holders. Promote?")
         let result = try client.send(

@@ -51,8 +51,9 @@ enum RelayCommands {
             )
         }
         guard record.phase == .following else { throw record.wrongPhase }
-        try client.checkSourceClients(record)
-        if try states(in: try client.settledSurvey()).contains(where: \.verifiesCertificates),
+        let survey = try client.settledSurvey()
+        try survey.checkSourceClients()
+        if try states(in: survey).contains(where: \.verifiesCertificates),
             !record.relays
         {
             try client.confirm(certificateQuestion)

@@ -55,17 +55,6 @@ struct StandbyClient {
         Survey(reports: (try client.call(.report, ClusterReport.empty) as ClusterReport).reports)
     }
 
-    /// Refuses to let clients move here while a member cannot tell which of their certificates the source refuses.
-    func checkSourceClients(_ record: StandbyRecord) throws(CommandError) {
-        guard record.sourceClients != .kept, let finding = try survey().sourceClients else {
-            return
-        }
-        throw .refused(
-            RowText.line(
-                (["nothing was changed.", finding.summary] + finding.evidence + [finding.fix])
-                    .joined(separator: " ")))
-    }
-
     /// Gives the members a moment to fetch the source's credentials, as after a join, and to check its login.
     func settledSurvey() throws(CommandError) -> Survey {
         var poll = Poll(seconds: Self.settleSeconds)
@@ -103,5 +92,17 @@ extension StandbyRecord {
             default: "this cluster is not a standby: check --endpoints"
             }
         return .refused(RowText.line(reason))
+    }
+}
+
+extension Survey {
+    /// Refuses to let clients move to a new standby that does not know which certificates its source refuses.
+    func checkSourceClients() throws(CommandError) {
+        guard standby?.report.record.sourceClients != .kept, let finding = sourceClients else {
+            return
+        }
+        let sentences =
+            ["nothing was changed.", finding.summary] + finding.evidence + [finding.fix]
+        throw .refused(RowText.line(sentences.joined(separator: " ")))
     }
 }

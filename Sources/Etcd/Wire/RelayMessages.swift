@@ -111,6 +111,21 @@ package struct IntegerList: WireMessage, Hashable {
     }
 }
 
+/// Which certificates from the source's CAs a member's flags admit.
+package struct SourceTrust: OpenEnum {
+    package let rawValue: Int32
+
+    package init(rawValue: Int32) { self.rawValue = rawValue }
+
+    /// It trusts none of these CAs.
+    package static let none = SourceTrust(rawValue: 0)
+    /// It trusts one, and does not say.
+    package static let unstated = SourceTrust(rawValue: 1)
+    package static let all = SourceTrust(rawValue: 2)
+    /// Those that pass a revocation list or a list of host names.
+    package static let filtered = SourceTrust(rawValue: 3)
+}
+
 /// Whether one member can relay, for `martlet forward` and `martlet status`.
 package struct RelayState: FieldMessage {
     /// Why its settings do not allow relaying; empty if they do.
@@ -121,9 +136,7 @@ package struct RelayState: FieldMessage {
     package var isReady = false
     /// Whether its client ports verify certificates.
     package var verifiesCertificates = false
-    /// Whether they trust the CA of the source's clients, and whether its flags say which of those count.
-    package var trustsSourceCA = false
-    package var vetsSourceClients = false
+    package var sourceTrust = SourceTrust.none
     /// The source's alarms, and the size of the database of the member that it uses.
     package var sourceAlarms: [String] = []
     package var sourceBytes: Int64 = 0
@@ -141,8 +154,7 @@ package struct RelayState: FieldMessage {
         try fields.field(5, &sourceAlarms)
         try fields.field(6, &sourceBytes)
         try fields.field(7, &target)
-        try fields.field(8, &trustsSourceCA)
-        try fields.field(9, &vetsSourceClients)
+        try fields.field(8, &sourceTrust)
     }
 }
 

@@ -217,6 +217,8 @@ package struct StandbyRecord: FieldMessage, Hashable {
     /// Whether the source has refused the standby for want of a user, while the standby had no authentication.
     package var sourceNeedsLogin = false
     package var sourceClients = SourceClients.kept
+    /// The key digests of the CAs that the source may accept for clients; empty for a cluster with a managed CA.
+    package var sourceAuthorities: [String] = []
 
     package static var empty: Self { Self() }
 
@@ -256,17 +258,7 @@ package struct StandbyRecord: FieldMessage, Hashable {
         try fields.field(32, &sourceNeedsCertificate)
         try fields.field(33, &sourceNeedsLogin)
         try fields.field(34, &sourceClients)
-    }
-}
-
-extension StandbyRecord {
-    /// Why a member refuses a certificate from the CA of the source's clients; nil if it does not.
-    ///
-    /// - Parameter isVetted: whether its flags say which of them the source refuses.
-    package func refusalOfSourceClients(isVetted: Bool) -> EtcdError? {
-        guard sourceNeedsCertificate, sourceClients != .kept else { return nil }
-        return sourceClients == .byFlags
-            ? (isVetted ? nil : .sourceClientsUnknown) : .sourceManagesCA
+        try fields.field(35, &sourceAuthorities)
     }
 }
 

@@ -2,6 +2,7 @@
 // Belongs here: building and checking them. Never here: opening the ports (ClientPorts.swift).
 
 internal import Etcd
+package import Member
 internal import Settings
 package import Transport
 
@@ -10,6 +11,17 @@ extension Configuration {
     package func checkClientTLS() throws(TransportError) {
         let urls = clientListeners.map(\.url) + listenMetricsURLs
         if urls.contains(where: \.scheme.isSecure) { try clientTLS.check() }
+    }
+
+    package var clientFilter: ClientFilter {
+        var filter = ClientFilter()
+        filter.acceptsAll = standby.acceptsAllClients
+        filter.hasHostnames = !clientAllowedHostnames.isEmpty
+        guard !clientCRLFile.isEmpty else { return filter }
+        let issuers = RevocationLists.issuers(
+            in: clientCRLFile, among: readableCertificates(in: trustedCAFile))
+        filter.revokingAuthorities = Set(issuers.map(\.keyDigest))
+        return filter
     }
 
     package var clientTLS: TLSConfiguration {

@@ -49,19 +49,18 @@ extension StandbySettings {
         return true
     }
 
-    /// The key digests of the CAs above the client certificate, which the source evidently accepts for clients.
+    /// The key digests of the CAs that the source may accept for clients: its own, and those above the certificate.
     ///
-    /// - Parameter file: has further CAs, besides those of the source's servers.
-    package func clientAuthorities(alsoIn file: String) -> Set<String> {
-        guard !certFile.isEmpty else { return [] }
-        var chain = readableCertificates(in: certFile)
-        var candidates = [caFile, file].flatMap(readableCertificates)
+    /// - Parameter file: has further CAs that may have signed the certificate.
+    package func clientAuthorities(alsoIn file: String) -> [String] {
+        var found = readableCertificates(in: caFile) + readableCertificates(in: certFile)
+        var candidates = readableCertificates(in: file)
         while let index = candidates.firstIndex(where: { ca in
-            chain.contains { $0.isSigned(by: ca) }
+            found.contains { $0.isSigned(by: ca) }
         }) {
-            chain.append(candidates.remove(at: index))
+            found.append(candidates.remove(at: index))
         }
-        return Set(chain.map(\.keyDigest))
+        return Set(found.map(\.keyDigest)).sorted()
     }
 
     var usesTLS: Bool { endpoints.contains(where: \.scheme.isSecure) }

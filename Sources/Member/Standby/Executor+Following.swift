@@ -91,7 +91,9 @@ extension Executor {
         case .members(let urls): standby.memberURLs = urls
         case .sourceNeedsCertificate(let isNeeded): standby.sourceNeedsCertificate = isNeeded
         case .sourceNeedsLogin(let isNeeded): standby.sourceNeedsLogin = isNeeded
-        case .sourceClients(let rule): standby.sourceClients = rule
+        case .sourceClients(let rule, let authorities):
+            standby.sourceClients = rule
+            standby.sourceAuthorities = authorities
         case .reachability(let isReached):
             standby.unreachableTerm = isReached ? 0 : batch.term.rawValue
             standby.volunteer = 0

@@ -41,16 +41,6 @@ package struct RelayCondition: Equatable, Sendable {
     }
 }
 
-/// The certificates that both a member and its source may accept; empty for a member with a managed CA.
-package struct SourceTrust: Equatable, Sendable {
-    /// The key digests of the CAs of the source's clients.
-    package var authorities = Set<String>()
-    /// Whether the member's flags say which of their certificates the source refuses.
-    package var isVetted = false
-
-    package init() {}
-}
-
 /// Thread-safe.
 package final class RelayStatus: Sendable {
     /// The reader notices a dropped report as a gap.
@@ -58,7 +48,6 @@ package final class RelayStatus: Sendable {
 
     private let atomicHasSource = Atomic<Bool>(false)
     private let lockedCondition = Mutex(RelayCondition())
-    private let lockedTrust = Mutex(SourceTrust())
     private let reports = Mutex<[RelayReport]>([])
     private let lockedVolunteer = Mutex<(member: MemberID, reported: Tick)?>(nil)
 
@@ -71,11 +60,6 @@ package final class RelayStatus: Sendable {
     package var condition: RelayCondition {
         get { lockedCondition.withLock { $0 } }
         set { lockedCondition.withLock { $0 = newValue } }
-    }
-
-    package var trust: SourceTrust {
-        get { lockedTrust.withLock { $0 } }
-        set { lockedTrust.withLock { $0 = newValue } }
     }
 
     /// On the leader, the voter that has last reported that it reaches the source.

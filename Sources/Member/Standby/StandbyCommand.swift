@@ -67,7 +67,7 @@ package struct StandbyCommand: Sendable {
         /// These record what the source has been proved to demand of its clients.
         case sourceNeedsCertificate(Bool)
         case sourceNeedsLogin(Bool)
-        case sourceClients(StandbyRecord.SourceClients)
+        case sourceClients(StandbyRecord.SourceClients, authorities: [String])
         /// Records whether this leader reaches the source, and forgets any volunteer.
         case reachability(Bool)
         case largestWrite(bytes: Int64, puts: Int64)

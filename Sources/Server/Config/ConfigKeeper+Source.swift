@@ -5,7 +5,6 @@
 internal import Etcd
 internal import Host
 internal import Logging
-internal import Member
 internal import Offline
 internal import Settings
 
@@ -14,7 +13,6 @@ extension ConfigKeeper {
 
     /// Completes the source in `effective`, and passes it to the standby's threads.
     func followSource(of state: ClusterRecords.State?, in effective: inout Configuration) {
-        noteClientAuthorities(of: effective.standby)
         // A database that cannot be read for a moment must not end forwarding, or let the flags decide.
         guard let state else { return effective.standby = source.settings }
         var failure: String?
@@ -30,7 +28,6 @@ extension ConfigKeeper {
             settings: effective.standby,
             misconfiguration: failure ?? effective.relayMisconfiguration)
         if next != source {
-            noteClientAuthorities(of: effective.standby)
             if let failure {
                 logger.error("cannot use the source", metadata: ["error": "\(failure)"])
             }
@@ -38,15 +35,6 @@ extension ConfigKeeper {
             standby.follow(next)
         }
         login.check(effective.standby, in: state)
-    }
-
-    /// The CAs accumulate, so that a certificate file which is being replaced lets nobody in.
-    private func noteClientAuthorities(of source: StandbySettings) {
-        guard ca == nil else { return }
-        var trust = inbox.status.relay.trust
-        trust.authorities.formUnion(source.clientAuthorities(alsoIn: flags.trustedCAFile))
-        trust.isVetted = flags.standby.acceptsAllClients || !flags.clientCRLFile.isEmpty
-        inbox.status.relay.trust = trust
     }
 
     private func addCredentials(of config: SourceConfig, to settings: inout StandbySettings)

@@ -113,6 +113,7 @@ package struct RouterLimits: Sendable {
     package var snapshotFormat: SnapshotFormat
     /// Whether members join and leave by themselves; a desired cluster size has no effect otherwise.
     package var hasAutomaticMembership = false
+    package var clientFilter = ClientFilter()
     /// Reported by Status and /version.
     package var version: String
 

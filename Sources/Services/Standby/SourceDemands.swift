@@ -49,9 +49,8 @@ final class SourceDemands {
         guard record.phase != .demoted else { return rules }
         rules.needsCertificate = record.sourceNeedsCertificate
         rules.needsLogin = record.sourceNeedsLogin && !context.status.published.authMark.isEnabled
-        let trust = context.status.relay.trust
-        if let refusal = record.refusalOfSourceClients(isVetted: trust.isVetted) {
-            for issuer in trust.authorities { rules.refusals[issuer] = refusal }
+        if let refusal = context.limits.clientFilter.refusal(by: record) {
+            for issuer in record.sourceAuthorities { rules.refusals[issuer] = refusal }
         }
         return rules
     }

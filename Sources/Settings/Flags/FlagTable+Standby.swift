@@ -101,8 +101,8 @@ extension FlagTable {
                 configuration.standby.acceptsAllClients = text == "all"
             },
             help: """
-                Set to all if the source has revoked or excluded no client certificate. Without this or \
-                --client-crl-file, a new standby serves no keys to a certificate from the CA of the source's clients.
+                Set to all if the source has neither --client-crl-file nor --client-cert-allowed-hostname. Without \
+                this or those flags, a new standby serves no keys to a certificate from the source's CA.
                 """),
         Flag(
             "martlet-standby-compare-interval", default: "5m", group: .standby,

@@ -11,9 +11,9 @@ internal import Settings
 extension SourceClient {
     /// Records whether the source requires a client certificate; this comes before a session copies anything.
     func checkCertificateDemand() throws(StandbyFailure) {
+        if endpoint.scheme.isSecure { try noteSourceClients() }
         var trial = AnonymousTrial.admitted
         if endpoint.scheme.isSecure, !store.options.settings.certFile.isEmpty {
-            try noteSourceClients()
             // Asking again would only add a warning to the source's log.
             if store.record.sourceNeedsCertificate { return }
             let result = store.host.tryWithoutCertificate(at: endpoint)
@@ -30,17 +30,24 @@ extension SourceClient {
         try store.apply(.sourceNeedsCertificate(trial == .refused))
     }
 
-    /// Records, before a new standby's first copy, whether flags can say which certificates the source refuses.
+    /// Records the source's CAs, and for a new standby whether flags can say which of their certificates count.
     private func noteSourceClients() throws(StandbyFailure) {
-        guard store.record.phase == .copying, store.record.sourceClusterID == 0 else { return }
-        var managesCA = false
-        do throws(StandbyFailure) {
-            managesCA = (try call(.report) as ClusterReport).managesCA
-        } catch .refused(let status) {
-            guard status.code == .unimplemented else { throw .refused(status) }
+        let record = store.record
+        let isNew = record.phase == .copying && record.sourceClusterID == 0 && record.gapStart == 0
+        let rule = try isNew ? managesCA() ? .refused : .byFlags : record.sourceClients
+        let authorities = store.host.sourceAuthorities
+        guard rule != record.sourceClients || authorities != record.sourceAuthorities else {
+            return
         }
-        let rule: StandbyRecord.SourceClients = managesCA ? .refused : .byFlags
-        if rule != store.record.sourceClients { try store.apply(.sourceClients(rule)) }
+        try store.apply(.sourceClients(rule, authorities: authorities))
+    }
+
+    private func managesCA() throws(StandbyFailure) -> Bool {
+        do throws(StandbyFailure) {
+            return (try call(.report) as ClusterReport).managesCA
+        } catch .refused(let status) where status.code == .unimplemented {
+            return false
+        }
     }
 }
 

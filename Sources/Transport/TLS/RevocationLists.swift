@@ -9,16 +9,40 @@ import COpenSSL
 package enum RevocationLists {
     /// The serial numbers that the CRLs in a PEM or DER file list; etcd goes by these alone.
     package static func serials(in file: String) throws(TransportError) -> [String] {
+        try withLists(in: file) { lists in
+            lists.flatMap { CertificateStore.elements(of: X509_CRL_get_REVOKED($0)) }
+                .map { OpenSSLText.serial(X509_REVOKED_get0_serialNumber($0)) }
+        }
+    }
+
+    /// Those of the CAs that a CRL in the file names as its issuer; none if the file cannot be read.
+    package static func issuers(in file: String, among candidates: [Certificate]) -> [Certificate] {
+        do throws(TransportError) {
+            return try withLists(in: file) { lists in
+                candidates.filter { ca in
+                    lists.contains {
+                        X509_NAME_cmp(X509_get_subject_name(ca.handle), X509_CRL_get_issuer($0))
+                            == 0
+                    }
+                }
+            }
+        } catch {
+            return []
+        }
+    }
+
+    private static func withLists<Result>(in file: String, _ body: ([OpaquePointer]) -> Result)
+        throws(TransportError) -> Result
+    {
         ERR_clear_error()
         guard let store = X509_STORE_new() else { throw .tlsSetting("out of memory") }
         defer { X509_STORE_free(store) }
         guard load(file, into: store) else {
             throw .tlsFile(path: file, reason: PEMFault.reason(of: file, wanted: .revocationList))
         }
-        return CertificateStore(store).revocationLists
-            .flatMap { CertificateStore.elements(of: X509_CRL_get_REVOKED($0)) }
-            .map { OpenSSLText.serial(X509_REVOKED_get0_serialNumber($0)) }
+        return body(CertificateStore(store).revocationLists)
     }
+
     /// Loads the CRLs of a PEM or DER file into a store; on false, the reason is in OpenSSL's error queue.
     static func load(_ file: String, into store: OpaquePointer) -> Bool {
         guard let lookup = X509_STORE_add_lookup(store, X509_LOOKUP_file()) else { return false }

@@ -88,6 +88,7 @@ final class MemberObserver: Sendable {
     private let began = MonotonicClock.now
     private let state: Mutex<State>
     private let followed: Mutex<Followed>
+    private let clientFilter: ClientFilter
 
     init(
         check: RestartCheck, leaderChangeFile: LeaderChangeFile, events: EventJournal,
@@ -98,6 +99,7 @@ final class MemberObserver: Sendable {
         self.leaderChangeFile = leaderChangeFile
         self.events = events
         followed = Mutex(Followed(configuration: check.running))
+        clientFilter = check.running.clientFilter
         restartChecker = RestartChecker(check)
         shownSettings = check.source?.shown ?? []
         metrics.restart.bind(restartChecker)
@@ -284,13 +286,13 @@ final class MemberObserver: Sendable {
         report.isConfigured = source.isOn
         report.relay?.misconfiguration = followed.relayMisconfiguration ?? ""
         report.relay?.verifiesCertificates = configuration.requiresClientCertificate
-        let trust = status.relay.trust
-        report.relay?.vetsSourceClients = trust.isVetted
-        report.relay?.trustsSourceCA =
-            report.record.phase.hasSourceData && !trust.authorities.isEmpty
-            && readableCertificates(in: configuration.trustedCAFile).contains {
-                trust.authorities.contains($0.keyDigest)
-            }
+        if report.record.phase.hasSourceData, !report.record.sourceAuthorities.isEmpty,
+            readableCertificates(in: configuration.trustedCAFile).contains(where: {
+                report.record.sourceAuthorities.contains($0.keyDigest)
+            })
+        {
+            report.relay?.sourceTrust = clientFilter.trust(in: report.record)
+        }
         report.relay?.target = .with {
             $0.endpoints = source.endpoints.map(\.description)
             $0.requestBytesMax = Int64(configuration.requestBytesMax)
