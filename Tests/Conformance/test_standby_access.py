@@ -25,7 +25,7 @@ DENIED = "etcdserver: permission denied: the source of this standby requires a "
 
 
 class SecuredEtcd:
-    def __init__(self, folder, address, launcher=(), asks_certificates=True):
+    def __init__(self, folder, address, launcher=(), asks_certificates=True, also=None):
         self.ca = Authority(folder / "etcd-ca")
         server, self.own, self.leaked = (self.ca.issue(name, [address]) for name in ("server", "root", "leaked"))
         self.key = server.key
@@ -34,7 +34,8 @@ class SecuredEtcd:
         tls = (tls_flags(server, self.ca.cert) if asks_certificates
                else [f"--cert-file={server.cert}", f"--key-file={server.key}"])
         self.command = [*launcher, tool("etcd-3.5"), *tls,
-                        *member_flags("e", folder / "etcd", self.url, peer, cluster=f"e={peer}")]
+                        *member_flags("e", folder / "etcd", self.url, peer, cluster=f"e={peer}"),
+                        *([f"--listen-client-urls={self.url},{also}"] if also else [])]
         self.process = Process(self.command, folder / "etcd.log").start()
         self.write_secret()
 
@@ -97,11 +98,11 @@ def test_it_closes_when_the_source_begins_to_require_certificates_and_not_when_i
 class TrustingStandby(Server):
     """A standby that is configured by flags, and trusts both its own CA and that of its source's clients."""
 
-    def __init__(self, folder, url, ca, login, **more):
+    def __init__(self, folder, url, ca, login, trusted=None, **more):
         self.ca = own = Authority(folder / "own-ca", "own-ca")
         server, self.own = own.issue("server", ["127.0.0.1"]), own.issue("own", [])
         self.both = folder / "both.pem"
-        self.both.write_text(own.cert.read_text() + ca.read_text())
+        self.both.write_text(own.cert.read_text() + (trusted or ca).read_text())
         flags = [f"--martlet-standby-cert={login.cert}", f"--martlet-standby-key={login.key}"] if login else []
         super().__init__([f"--martlet-standby-of={url}", f"--martlet-standby-cacert={ca}", *flags],
                          certificates=Certificates(self.both, server.cert, server.key, *[server.cert] * 4),
@@ -174,6 +175,36 @@ def test_a_source_that_begins_to_require_certificates_may_have_revoked_some(tmp_
                 etcd.write_secret()
                 with pytest.raises(grpc.RpcError, match="--client-crl-file"):
                     watch.receive()
+    finally:
+        etcd.process.kill()
+
+
+def test_a_standby_that_began_without_tls_must_say_it_too(tmp_path):
+    etcd = SecuredEtcd(tmp_path, "127.0.0.1", also=f"http://127.0.0.1:{(port := free_port())}")
+    try:
+        with TrustingStandby(tmp_path, f"http://127.0.0.1:{port}", etcd.ca.cert, etcd.own) as standby:
+            standby.flags[0] = f"--martlet-standby-of={etcd.url}"
+            standby.restart()
+            standby.await_advice("standby-closed")
+            assert "--client-crl-file" in standby.read_as(etcd.leaked)
+    finally:
+        etcd.process.kill()
+
+
+@pytest.mark.parametrize("trusted", ["root", "intermediate"])
+def test_an_intermediate_ca_of_the_source_counts_and_so_does_its_list(tmp_path, trusted):
+    etcd = SecuredEtcd(tmp_path, "127.0.0.1")
+    middle = Authority(tmp_path / "middle", "middle", issuer=etcd.ca)
+    good, leaked = middle.issue("good", []), middle.issue("leaked", [])
+    revoked = middle.revoke(leaked)
+    for pair in good, leaked:
+        pair.cert.write_text(pair.cert.read_text() + middle.cert.read_text())
+    try:
+        with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own,
+                             trusted=middle.cert if trusted == "intermediate" else None) as standby:
+            assert "--client-crl-file" in standby.read_as(leaked)
+            standby.restart_with(f"--client-crl-file={revoked}")
+            assert standby.read_as(good) == "ok" and standby.read_as(leaked) != "ok"
     finally:
         etcd.process.kill()
 

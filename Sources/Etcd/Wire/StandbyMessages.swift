@@ -157,7 +157,7 @@ package struct StandbyRecord: FieldMessage, Hashable {
 
         package init(rawValue: Int32) { self.rawValue = rawValue }
 
-        /// The cluster has served clients before it began to follow with this release, and keeps them.
+        /// An earlier release has made this standby, or it has been a primary, so it keeps its clients.
         package static let kept = SourceClients(rawValue: 0)
         /// The source may have revoked it, so the member's flags must say which ones count.
         package static let byFlags = SourceClients(rawValue: 1)

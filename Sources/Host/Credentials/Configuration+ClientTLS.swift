@@ -20,7 +20,7 @@ extension Configuration {
         guard !clientCRLFile.isEmpty else { return filter }
         let issuers = RevocationLists.issuers(
             in: clientCRLFile, among: readableCertificates(in: trustedCAFile))
-        filter.revokingAuthorities = Set(issuers.map(\.keyDigest))
+        filter.listIssuers = issuers.map { $0?.keyDigest }
         return filter
     }
 

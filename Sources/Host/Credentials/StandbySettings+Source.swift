@@ -49,14 +49,14 @@ extension StandbySettings {
         return true
     }
 
-    /// The key digests of the CAs that the source may accept for clients: its own, and those above the certificate.
+    /// The key digests of the CAs that the source may accept for clients: those in its files, and their relatives.
     ///
-    /// - Parameter file: has further CAs that may have signed the certificate.
+    /// - Parameter file: has further CAs, which may be above or below those.
     package func clientAuthorities(alsoIn file: String) -> [String] {
         var found = readableCertificates(in: caFile) + readableCertificates(in: certFile)
         var candidates = readableCertificates(in: file)
         while let index = candidates.firstIndex(where: { ca in
-            found.contains { $0.isSigned(by: ca) }
+            found.contains { $0.isSigned(by: ca) || ca.isSigned(by: $0) }
         }) {
             found.append(candidates.remove(at: index))
         }

@@ -128,6 +128,7 @@ final class TipWriter: ReplicaPart {
                 let record = StandbyRecord.with {
                     $0.phase = .copying
                     $0.source = source
+                    $0.sourceClients = .byFlags
                 }
                 try MetaTable(connection: connection).set(.standby, to: record.encoded())
                 header.spare = record.access.headerBits

@@ -9,16 +9,16 @@ package struct ClientFilter: Sendable {
     package var acceptsAll = false
     /// `--client-cert-allowed-hostname`.
     package var hasHostnames = false
-    /// The key digests of the CAs that have a list in `--client-crl-file`.
-    package var revokingAuthorities = Set<String>()
+    /// The key digest of the issuer of each list in `--client-crl-file`; nil for a CA that only clients present.
+    package var listIssuers: [String?] = []
 
     package init() {}
 
     /// What the flags admit, given that the member trusts one of the source's CAs.
     package func trust(in record: StandbyRecord) -> SourceTrust {
-        if hasHostnames || !revokingAuthorities.isDisjoint(with: record.sourceAuthorities) {
-            return .filtered
-        }
+        // A list from the standby's own CA says nothing about the source's.
+        let hasList = listIssuers.contains { $0.map(record.sourceAuthorities.contains) ?? true }
+        if hasHostnames || hasList { return .filtered }
         return acceptsAll ? .all : .unstated
     }
 

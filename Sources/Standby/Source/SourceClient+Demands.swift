@@ -33,8 +33,8 @@ extension SourceClient {
     /// Records the source's CAs, and for a new standby whether flags can say which of their certificates count.
     private func noteSourceClients() throws(StandbyFailure) {
         let record = store.record
-        let isNew = record.phase == .copying && record.sourceClusterID == 0 && record.gapStart == 0
-        let rule = try isNew ? managesCA() ? .refused : .byFlags : record.sourceClients
+        var rule = record.sourceClients
+        if rule != .kept, record.phase == .copying { rule = try managesCA() ? .refused : .byFlags }
         let authorities = store.host.sourceAuthorities
         guard rule != record.sourceClients || authorities != record.sourceAuthorities else {
             return
