@@ -36,7 +36,7 @@ extension Survey {
     /// About members without a managed CA that trust one of their source's CAs.
     package var sourceClients: Finding? {
         guard let record = standby?.report.record, record.sourceNeedsCertificate else { return nil }
-        func names(_ trusts: SourceTrust...) -> [String] {
+        func names(_ trusts: RelayState.SourceTrust...) -> [String] {
             reporting.filter { trusts.contains($0.report.standby?.relay?.sourceTrust ?? .none) }
                 .map(\.name)
         }

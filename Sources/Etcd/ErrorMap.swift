@@ -138,7 +138,7 @@ package enum EtcdError: String, Error, CaseIterable, Sendable {
     case sourceNeedsLogin =
         "etcdserver: permission denied: the source of this standby requires a login, and its users are not copied"
     case sourceClientsUnknown =
-        "etcdserver: permission denied: this standby needs its source's --client-crl-file, or --martlet-standby-clients=all"
+        "etcdserver: permission denied: this standby needs --client-crl-file or --martlet-standby-clients=all"
     case sourceManagesCA =
         "etcdserver: permission denied: this standby accepts no certificate from the managed CA of its source"
     case rollbackInProgress = "etcdserver: users and roles cannot change during a rollback"

@@ -135,7 +135,7 @@ struct ErrorMapTests {
         ),
         (
             .sourceClientsUnknown, 7,
-            "etcdserver: permission denied: this standby needs its source's --client-crl-file, or --martlet-standby-clients=all"
+            "etcdserver: permission denied: this standby needs --client-crl-file or --martlet-standby-clients=all"
         ),
         (
             .sourceManagesCA, 7,

@@ -91,16 +91,17 @@ enum PromoteCommand {
         return request
     }
 
+    private static func checkClients(in survey: Survey) throws(CommandError) {
+        try survey.checkSourceClients()
+        if survey.isStandbyClosed { Console.warn("Warning: \(opening)") }
+    }
+
     private static func promote(
         _ client: StandbyClient, _ record: StandbyRecord, _ flags: CommandFlags
     ) throws(CommandError) {
         var request = try Self.request(flags)
         let waitSecondsMax = try flags.duration("wait").components.seconds
-        if record.sourceNeedsCertificate {
-            let survey = try client.survey()
-            try survey.checkSourceClients()
-            if survey.isStandbyClosed { Console.warn("Warning: \(opening)") }
-        }
+        if record.sourceNeedsCertificate { try checkClients(in: try client.survey()) }
         guard !record.relays else {
             let quiet = request.derivesQuietPeriod ? 60 : request.quietMilliseconds / 1000
             return try cutOver(

@@ -111,23 +111,23 @@ package struct IntegerList: WireMessage, Hashable {
     }
 }
 
-/// Which certificates from the source's CAs a member's flags admit.
-package struct SourceTrust: OpenEnum {
-    package let rawValue: Int32
-
-    package init(rawValue: Int32) { self.rawValue = rawValue }
-
-    /// It trusts none of these CAs.
-    package static let none = SourceTrust(rawValue: 0)
-    /// It trusts one, and does not say.
-    package static let unstated = SourceTrust(rawValue: 1)
-    package static let all = SourceTrust(rawValue: 2)
-    /// Those that pass a revocation list or a list of host names.
-    package static let filtered = SourceTrust(rawValue: 3)
-}
-
 /// Whether one member can relay, for `martlet forward` and `martlet status`.
 package struct RelayState: FieldMessage {
+    /// Which certificates from the source's CAs a member's flags admit.
+    package struct SourceTrust: OpenEnum {
+        package let rawValue: Int32
+
+        package init(rawValue: Int32) { self.rawValue = rawValue }
+
+        /// It trusts none of these CAs.
+        package static let none = SourceTrust(rawValue: 0)
+        /// It trusts one, and does not say.
+        package static let unstated = SourceTrust(rawValue: 1)
+        package static let all = SourceTrust(rawValue: 2)
+        /// Those that pass a revocation list or a list of host names.
+        package static let filtered = SourceTrust(rawValue: 3)
+    }
+
     /// Why its settings do not allow relaying; empty if they do.
     package var misconfiguration = ""
     /// Why it cannot relay now, although relaying is on; empty if it can.

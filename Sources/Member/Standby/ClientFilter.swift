@@ -15,7 +15,7 @@ package struct ClientFilter: Sendable {
     package init() {}
 
     /// What the flags admit, given that the member trusts one of the source's CAs.
-    package func trust(in record: StandbyRecord) -> SourceTrust {
+    package func trust(in record: StandbyRecord) -> RelayState.SourceTrust {
         // A list from the standby's own CA says nothing about the source's.
         let hasList = listIssuers.contains { $0.map(record.sourceAuthorities.contains) ?? true }
         if hasHostnames || hasList { return .filtered }
