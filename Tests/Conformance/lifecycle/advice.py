@@ -59,7 +59,9 @@ def follow(world: World, finding: Finding, client: str | None = None) -> None:
 
     def remaining() -> list[Finding]:
         hosts = [each for each in world.applications if each.name == client] or [None]
-        return [each for each in world.findings(hosts[0]) if each["id"] == finding["id"]]
+        # ca-keys has two stages, the upgrade and the confirmation, and each has its own fix.
+        fields = ("id", "summary") if finding["id"] == "ca-keys" else ("id",)
+        return [each for each in world.findings(hosts[0]) if all(each[field] == finding[field] for field in fields)]
 
     if not client and finding["id"] not in POSTPONED and not world.wait(remaining, world.options.patience / 2):
         return
