@@ -15,7 +15,7 @@ from launch.processes import Process, wait_until
 from managed_hosts import credentials
 from migration import martlet, refused, tool
 from releases import older_release, version_of
-from server import Certificates, Server, binary, free_port
+from server import Certificates, Server, ServerFailed, binary, free_port
 from standbys import at, state, wait_following
 from status import status
 
@@ -52,47 +52,60 @@ class SecuredEtcd:
         return [f"{prefix}cacert={self.ca.cert}", f"{prefix}cert={self.own.cert}", f"{prefix}key={self.own.key}"]
 
 
+@pytest.fixture
+def secured():
+    started = []
+
+    def start(*arguments, **options):
+        started.append(SecuredEtcd(*arguments, **options))
+        return started[-1]
+    yield start
+    for etcd in started:
+        etcd.process.kill()
+
+
+def stops_older_releases(server):
+    identity = server.data_dir / "member/martlet/identity"
+    return "releases before 0.13.0 must not run this member" in identity.read_text()
+
+
 def findings(server):
     return [each["id"] for each in status(at(server))["findings"]]
 
 
 @pytest.mark.parametrize("asks_certificates", [True, False])
-def test_a_plain_port_is_closed_only_beside_a_source_that_requires_certificates(tmp_path, asks_certificates):
-    etcd = SecuredEtcd(tmp_path, "127.0.0.1", asks_certificates=asks_certificates)
-    try:
-        with Server([f"--martlet-standby-of={etcd.url}", *etcd.access("--martlet-standby-")]) as standby:
-            wait_following(standby)
-            assert ("standby-closed" in findings(standby)) == asks_certificates
-            etcd.process.kill()
-            standby.restart()
-            with Client(standby.endpoint) as client:
-                if not asks_certificates:
-                    assert client.get(b"/secret", serializable=True)
-                    return
-                with rejected("PERMISSION_DENIED", DENIED + "client certificate"):
-                    client.get(b"/secret", serializable=True)
-                for words in ["snapshot", "save", tmp_path / "copy"], ["history", "/"]:
-                    assert "requires a client certificate" in martlet(*words, at(standby), status=None).stderr
-                martlet("promote", "--force", "--yes", at(standby))
-    finally:
+def test_a_plain_port_is_closed_only_beside_a_source_that_requires_certificates(secured, tmp_path, asks_certificates):
+    etcd = secured(tmp_path, "127.0.0.1", asks_certificates=asks_certificates)
+    with Server([f"--martlet-standby-of={etcd.url}", *etcd.access("--martlet-standby-")]) as standby:
+        wait_following(standby)
+        assert ("standby-closed" in findings(standby)) == asks_certificates
         etcd.process.kill()
+        standby.restart()
+        assert stops_older_releases(standby) == asks_certificates
+        with Client(standby.endpoint) as client:
+            if not asks_certificates:
+                assert client.get(b"/secret", serializable=True)
+                return
+            with rejected("PERMISSION_DENIED", DENIED + "client certificate"):
+                client.get(b"/secret", serializable=True)
+            for words in ["snapshot", "save", tmp_path / "copy"], ["history", "/"]:
+                assert "requires a client certificate" in martlet(*words, at(standby), status=None).stderr
+            martlet("promote", "--force", "--yes", at(standby))
+        wait_until(lambda: not stops_older_releases(standby), "the promotion removes the mark")
 
 
-def test_it_closes_when_the_source_begins_to_require_certificates_and_not_when_its_tls_fails(tmp_path):
-    etcd = SecuredEtcd(tmp_path, "127.0.0.1", asks_certificates=False)
-    try:
-        with Server([f"--martlet-standby-of={etcd.url}", f"--martlet-standby-cacert={etcd.ca.cert}"]) as standby:
-            wait_following(standby)
-            # etcd reads its key at every handshake, and sends an alert without it.
-            hidden = etcd.key.rename(tmp_path / "hidden")
-            standby.restart()
-            wait_until(lambda: etcd.process.log.read_text().count("rejected connection") > 4, "failed handshakes")
-            assert "standby-closed" not in findings(standby)
-            hidden.rename(etcd.key)
-            etcd.require_certificates()
-            wait_until(lambda: "standby-closed" in findings(standby), "the standby closes")
-    finally:
-        etcd.process.kill()
+def test_it_closes_when_the_source_begins_to_require_certificates_and_not_when_its_tls_fails(secured, tmp_path):
+    etcd = secured(tmp_path, "127.0.0.1", asks_certificates=False)
+    with Server([f"--martlet-standby-of={etcd.url}", f"--martlet-standby-cacert={etcd.ca.cert}"]) as standby:
+        wait_following(standby)
+        # etcd reads its key at every handshake, and sends an alert without it.
+        hidden = etcd.key.rename(tmp_path / "hidden")
+        standby.restart()
+        wait_until(lambda: etcd.process.log.read_text().count("rejected connection") > 4, "failed handshakes")
+        assert "standby-closed" not in findings(standby)
+        hidden.rename(etcd.key)
+        etcd.require_certificates()
+        wait_until(lambda: "standby-closed" in findings(standby), "the standby closes")
 
 
 class TrustingStandby(Server):
@@ -134,96 +147,102 @@ class TrustingStandby(Server):
         return wait_until(lambda: self.advice().get(finding), f"the finding {finding}")
 
 
-def test_flags_must_say_which_certificates_of_the_source_count(tmp_path):
-    etcd = SecuredEtcd(tmp_path, "127.0.0.1")
-    try:
-        with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own) as standby:
-            assert "needs --client-crl-file" in standby.read_as(etcd.leaked)
-            assert "--martlet-standby-clients=all" in standby.await_advice("standby-closed")
-            for words in ["forward", "on", "--yes"], ["promote"]:
-                refused(*words, *standby.access, saying="nothing was changed.*--client-crl-file")
-            standby.restart_with(f"--client-crl-file={standby.ca.revoke()}")
-            assert "needs --client-crl-file" in standby.read_as(etcd.leaked)
-            standby.restart_with(f"--client-crl-file={etcd.ca.revoke(etcd.leaked)}")
-            assert standby.read_as(etcd.own) == "ok" and standby.read_as(etcd.leaked) != "ok"
-            standby.restart_with("--martlet-standby-clients=all")
-            assert standby.read_as(etcd.leaked) == "ok"
-            assert not {"standby-closed", "etcd-ca"} & standby.advice().keys()
-            etcd.process.kill()
-            standby.flags = []
-            standby.restart()
-            assert "needs --client-crl-file" in standby.read_as(etcd.leaked)
-            standby.await_advice("standby-closed")
-            assert "also serves the clients" in martlet("promote", "--force", "--yes", *standby.access).stdout
-            assert standby.read_as(etcd.own) == "ok"
-    finally:
+def test_flags_must_say_which_certificates_of_the_source_count(secured, tmp_path):
+    etcd = secured(tmp_path, "127.0.0.1")
+    with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own) as standby:
+        assert "needs --client-crl-file" in standby.read_as(etcd.leaked)
+        assert "--martlet-standby-clients=all" in standby.await_advice("standby-closed")
+        for words in ["forward", "on", "--yes"], ["promote"]:
+            refused(*words, *standby.access, saying="nothing was changed.*--client-crl-file")
+        standby.restart_with(f"--client-crl-file={standby.ca.revoke()}")
+        assert "needs --client-crl-file" in standby.read_as(etcd.leaked) and stops_older_releases(standby)
+        standby.restart_with(f"--client-crl-file={etcd.ca.revoke(etcd.leaked)}")
+        assert standby.read_as(etcd.own) == "ok" and standby.read_as(etcd.leaked) != "ok"
+        standby.restart_with("--martlet-standby-clients=all")
+        assert standby.read_as(etcd.leaked) == "ok" and not stops_older_releases(standby)
+        assert not {"standby-closed", "etcd-ca"} & standby.advice().keys()
         etcd.process.kill()
+        standby.flags = []
+        standby.restart()
+        assert "needs --client-crl-file" in standby.read_as(etcd.leaked)
+        standby.await_advice("standby-closed")
+        assert "also serves the clients" in martlet("promote", "--force", "--yes", *standby.access).stdout
+        assert standby.read_as(etcd.own) == "ok"
 
 
 @pytest.mark.parametrize("has_login", [True, False])
-def test_a_source_that_begins_to_require_certificates_may_have_revoked_some(tmp_path, has_login):
-    etcd = SecuredEtcd(tmp_path, "127.0.0.1", asks_certificates=False)
-    try:
-        with (TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own if has_login else None) as standby,
-              standby.connect(etcd.leaked) as client):
-            watch = client.watch()
-            watch.create(b"/secret")
-            etcd.require_certificates()
-            wait_until(lambda: "--client-crl-file" in standby.read_as(etcd.leaked), "the standby closes")
-            assert standby.read_as(standby.own) == "ok"
-            if has_login:
-                etcd.write_secret()
-                with pytest.raises(grpc.RpcError, match="--client-crl-file"):
-                    watch.receive()
-    finally:
-        etcd.process.kill()
+def test_a_source_that_begins_to_require_certificates_may_have_revoked_some(secured, tmp_path, has_login):
+    etcd = secured(tmp_path, "127.0.0.1", asks_certificates=False)
+    with (TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own if has_login else None) as standby,
+          standby.connect(etcd.leaked) as client):
+        watch = client.watch()
+        watch.create(b"/secret")
+        etcd.require_certificates()
+        wait_until(lambda: "--client-crl-file" in standby.read_as(etcd.leaked), "the standby closes")
+        assert standby.read_as(standby.own) == "ok"
+        if has_login:
+            etcd.write_secret()
+            with pytest.raises(grpc.RpcError, match="--client-crl-file"):
+                watch.receive()
 
 
-def test_a_standby_that_began_without_tls_must_say_it_too(tmp_path):
-    etcd = SecuredEtcd(tmp_path, "127.0.0.1", also=f"http://127.0.0.1:{(port := free_port())}")
-    try:
-        with TrustingStandby(tmp_path, f"http://127.0.0.1:{port}", etcd.ca.cert, etcd.own) as standby:
-            standby.flags[0] = f"--martlet-standby-of={etcd.url}"
-            standby.restart()
-            standby.await_advice("standby-closed")
-            assert "--client-crl-file" in standby.read_as(etcd.leaked)
-    finally:
-        etcd.process.kill()
+def test_a_standby_that_began_without_tls_must_say_it_too(secured, tmp_path):
+    etcd = secured(tmp_path, "127.0.0.1", also=f"http://127.0.0.1:{(port := free_port())}")
+    with TrustingStandby(tmp_path, f"http://127.0.0.1:{port}", etcd.ca.cert, etcd.own) as standby:
+        standby.flags[0] = f"--martlet-standby-of={etcd.url}"
+        standby.restart()
+        standby.await_advice("standby-closed")
+        assert "--client-crl-file" in standby.read_as(etcd.leaked)
 
 
 @pytest.mark.parametrize("trusted", ["root", "intermediate"])
-def test_an_intermediate_ca_of_the_source_counts_and_so_does_its_list(tmp_path, trusted):
-    etcd = SecuredEtcd(tmp_path, "127.0.0.1")
+def test_an_intermediate_ca_of_the_source_counts_and_so_does_its_list(secured, tmp_path, trusted):
+    etcd = secured(tmp_path, "127.0.0.1")
     middle = Authority(tmp_path / "middle", "middle", issuer=etcd.ca)
     good, leaked = middle.issue("good", []), middle.issue("leaked", [])
     revoked = middle.revoke(leaked)
     for pair in good, leaked:
         pair.cert.write_text(pair.cert.read_text() + middle.cert.read_text())
-    try:
-        with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own,
-                             trusted=middle.cert if trusted == "intermediate" else None) as standby:
-            assert "--client-crl-file" in standby.read_as(leaked)
-            standby.restart_with(f"--client-crl-file={revoked}")
-            assert standby.read_as(good) == "ok" and standby.read_as(leaked) != "ok"
-    finally:
-        etcd.process.kill()
+    with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own,
+                         trusted=middle.cert if trusted == "intermediate" else None) as standby:
+        assert "--client-crl-file" in standby.read_as(leaked)
+        standby.restart_with(f"--client-crl-file={revoked}")
+        assert standby.read_as(good) == "ok" and standby.read_as(leaked) != "ok"
+
+
+@pytest.fixture
+def old():
+    if version_of(older_release()) >= (0, 13, 0):
+        pytest.skip("the older release closes a standby too")
+    return older_release()
 
 
 @pytest.mark.target("upgrade")
-def test_a_standby_of_an_older_release_keeps_its_clients_with_a_finding(tmp_path):
-    if version_of(older_release()) >= (0, 13, 0):
-        pytest.skip("the older release asks for the source's revocation list")
-    etcd = SecuredEtcd(tmp_path, "127.0.0.1")
-    try:
-        with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own, executable=older_release()) as standby:
-            standby.executable = binary()
+def test_an_older_release_starts_only_where_it_would_serve_nobody_else(secured, tmp_path, old):
+    etcd = secured(tmp_path, "127.0.0.1")
+    with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own) as standby:
+        wait_until(lambda: stops_older_releases(standby), "the mark")
+        standby.executable = old
+        with pytest.raises(ServerFailed, match="identity"):
             standby.restart()
-            standby.await_advice("etcd-ca")
-            assert standby.read_as(etcd.leaked) == "ok"
-            standby.restart_with(f"--client-crl-file={etcd.ca.revoke(etcd.leaked)}")
-            assert standby.read_as(etcd.leaked) != "ok" and "etcd-ca" not in standby.advice()
-    finally:
-        etcd.process.kill()
+        standby.executable = binary()
+        standby.flags.append(f"--client-crl-file={etcd.ca.revoke(etcd.leaked)}")
+        standby.start()
+        standby.executable = old
+        standby.restart()
+        assert standby.read_as(etcd.own) == "ok" and standby.read_as(etcd.leaked) != "ok"
+
+
+@pytest.mark.target("upgrade")
+def test_a_standby_of_an_older_release_keeps_its_clients_with_a_finding(secured, tmp_path, old):
+    etcd = secured(tmp_path, "127.0.0.1")
+    with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own, executable=old) as standby:
+        standby.executable = binary()
+        standby.restart()
+        standby.await_advice("etcd-ca")
+        assert standby.read_as(etcd.leaked) == "ok" and not stops_older_releases(standby)
+        standby.restart_with(f"--client-crl-file={etcd.ca.revoke(etcd.leaked)}")
+        assert standby.read_as(etcd.leaked) != "ok" and "etcd-ca" not in standby.advice()
 
 
 @pytest.mark.cluster
@@ -271,6 +290,7 @@ def test_it_closes_when_the_source_enables_authentication_and_opens_with_its_use
             wait_until(lambda: "standby-closed" in findings(standby), "the standby closes")
             source.stop()
             standby.restart()
+            assert stops_older_releases(standby)
             with Client(standby.endpoint) as client, rejected("PERMISSION_DENIED",
                                                               DENIED + "login, and its users are not copied"):
                 client.get(b"/secret", serializable=True)
@@ -278,6 +298,7 @@ def test_it_closes_when_the_source_enables_authentication_and_opens_with_its_use
             standby.flags.append("--martlet-standby-user=root:password")
             standby.restart()
             wait_until(lambda: state(standby) and "standby-closed" not in findings(standby), "it has the users")
+            wait_until(lambda: not stops_older_releases(standby), "the login removes the mark")
             with Client(standby.endpoint) as client:
                 client.metadata = [("token", Auth(client).authenticate("root", "password"))]
                 assert client.get(b"/secret")
@@ -285,31 +306,28 @@ def test_it_closes_when_the_source_enables_authentication_and_opens_with_its_use
 
 @pytest.mark.cluster
 @pytest.mark.netns
-def test_the_operator_says_which_certificates_of_the_source_count_and_sees_who_uses_them(managed):
+def test_the_operator_says_which_certificates_of_the_source_count_and_sees_who_uses_them(secured, managed):
     host = managed.host()
-    etcd = SecuredEtcd(managed.folder, host.address, launcher=managed.network.launcher(host.node))
+    etcd = secured(managed.folder, host.address, launcher=managed.network.launcher(host.node))
     own, leaked = (etcd.own.cert, etcd.own.key), (etcd.leaked.cert, etcd.leaked.key)
     later = etcd.ca.issue("later", [])
-    try:
-        words = ["cluster", "create", f"--standby-of={etcd.url}", *etcd.access(), *host.own, "--yes"]
-        host.refused(*words, saying="--client-crl-file=FILE")
-        host.refused(*words, f"--client-crl-file={etcd.ca.cert}", saying="revocation list")
-        host.run(*words, f"--client-crl-file={etcd.ca.revoke(etcd.leaked, form='DER')}")
-        host.port = 12379
-        host.member.start()
-        wait_until(lambda: reads(host, own), "the standby serves", alive=[host.member])
-        assert not reads(host, leaked) and "etcd-ca" not in host.findings()
-        with host.client(credentials(host.pki / "ca.pem", later.cert, later.key), seconds=5) as client:
-            assert client.get(b"/secret")
-            host.run("ca", "confirm", f"--client-crl-file={etcd.ca.revoke(later)}")
-            with pytest.raises(grpc.RpcError):
-                client.get(b"/secret")
-        assert not reads(host, leaked)
-        seen = [(each["client"], each["ca"]) for each in host.document("ca", "status")["clients"]]
-        assert seen == [("root", "etcd-ca")]
-        host.refused("ca", "withdraw", "etcd-ca", "--now", saying="root at")
-        assert reads(host, own)
-        host.run("ca", "withdraw", "etcd-ca", stdin="yes\n")
-        assert not reads(host, own)
-    finally:
-        etcd.process.kill()
+    words = ["cluster", "create", f"--standby-of={etcd.url}", *etcd.access(), *host.own, "--yes"]
+    host.refused(*words, saying="--client-crl-file=FILE")
+    host.refused(*words, f"--client-crl-file={etcd.ca.cert}", saying="revocation list")
+    host.run(*words, f"--client-crl-file={etcd.ca.revoke(etcd.leaked, form='DER')}")
+    host.port = 12379
+    host.member.start()
+    wait_until(lambda: reads(host, own), "the standby serves", alive=[host.member])
+    assert not reads(host, leaked) and "etcd-ca" not in host.findings()
+    with host.client(credentials(host.pki / "ca.pem", later.cert, later.key), seconds=5) as client:
+        assert client.get(b"/secret")
+        host.run("ca", "confirm", f"--client-crl-file={etcd.ca.revoke(later)}")
+        with pytest.raises(grpc.RpcError):
+            client.get(b"/secret")
+    assert not reads(host, leaked)
+    seen = [(each["client"], each["ca"]) for each in host.document("ca", "status")["clients"]]
+    assert seen == [("root", "etcd-ca")]
+    host.refused("ca", "withdraw", "etcd-ca", "--now", saying="root at")
+    assert reads(host, own)
+    host.run("ca", "withdraw", "etcd-ca", stdin="yes\n")
+    assert not reads(host, own)

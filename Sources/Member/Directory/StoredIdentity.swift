@@ -18,17 +18,21 @@ package struct StoredIdentity: Equatable, Sendable {
     /// The member list received when joining; these peers are admitted until the database lists the members.
     package var peers: [MemberRow] = []
 
-    /// Whether the file has `encryptionLine`, which makes releases that would write plain backups refuse to start.
+    /// Stops releases that would write plain backups.
     package var encryptsBackups = false
-
-    /// Whether the file has `listingLine`, which stops releases that would admit any key of a managed CA.
+    /// Stops releases that would admit any key of a managed CA.
     package var listsKeys = false
+    /// Stops releases that would serve the clients which this member of a standby refuses.
+    package var refusesClients = false
 
-    /// These lines are part of the file format: every release compares the whole text.
-    private static let listingLine =
-        "keys are admitted by list, so releases before 0.13.0 must not run this member: see Upgrade.md"
-    private static let encryptionLine =
-        "backups are encrypted, so releases before 0.11.0 must not run this member: see Upgrade.md"
+    /// The line of each mark, which is part of the file format: every release compares the whole text.
+    private static var marks: [(path: WritableKeyPath<Self, Bool>, line: String)] {
+        [
+            (\.encryptsBackups, "backups are encrypted, so releases before 0.11.0"),
+            (\.listsKeys, "keys are admitted by list, so releases before 0.13.0"),
+            (\.refusesClients, "this standby is closed, so releases before 0.13.0"),
+        ].map { ($0, "\($1) must not run this member: see Upgrade.md") }
+    }
 
     /// The file size limit; the largest member list that `ClusterLimits` allows takes 265 KiB.
     static let bytesMax: UInt64 = 1 << 20
@@ -48,10 +52,12 @@ package struct StoredIdentity: Equatable, Sendable {
             let cluster = UInt64(lines[2].dropFirst("cluster ".count), radix: 16)
         else { return nil }
         identity = Identity(clusterID: cluster, memberID: member)
-        encryptsBackups = lines.contains(Self.encryptionLine[...])
-        listsKeys = lines.contains(Self.listingLine[...])
-        for line in lines.dropFirst(3) where line != Self.encryptionLine && line != Self.listingLine
-        {
+        let marks = Self.marks
+        for line in lines.dropFirst(3) {
+            if let mark = marks.first(where: { $0.line == line }) {
+                self[keyPath: mark.path] = true
+                continue
+            }
             guard let (word, row) = Self.member(line) else { return nil }
             switch word {
             case "founder": initialMembers.append(row)
@@ -79,8 +85,8 @@ package struct StoredIdentity: Equatable, Sendable {
                 "martlet 1", "member \(identity.member.idText)",
                 "cluster \(identity.clusterID.idText)",
             ] + initialMembers.map { Self.line("founder", $0) }
-            + peers.map { Self.line("peer", $0) } + (encryptsBackups ? [Self.encryptionLine] : [])
-            + (listsKeys ? [Self.listingLine] : [])
+            + peers.map { Self.line("peer", $0) }
+            + Self.marks.filter { self[keyPath: $0.path] }.map(\.line)
         return lines.map { $0 + "\n" }.joined()
     }
 

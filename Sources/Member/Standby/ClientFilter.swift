@@ -4,6 +4,19 @@
 
 package import Etcd
 
+extension StandbyRecord {
+    /// The few fields that decide whom the cluster refuses; empty if its data is its own, as after a demotion.
+    package var demands: StandbyRecord {
+        guard phase.isReadOnly, phase != .demoted else { return .empty }
+        return .with {
+            $0.sourceNeedsCertificate = sourceNeedsCertificate
+            $0.sourceNeedsLogin = sourceNeedsLogin
+            $0.sourceClients = sourceClients
+            $0.sourceAuthorities = sourceAuthorities
+        }
+    }
+}
+
 package struct ClientFilter: Sendable {
     /// `--martlet-standby-clients=all`.
     package var acceptsAll = false

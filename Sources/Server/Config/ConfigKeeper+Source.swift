@@ -5,6 +5,7 @@
 internal import Etcd
 internal import Host
 internal import Logging
+internal import Member
 internal import Offline
 internal import Settings
 
@@ -35,6 +36,15 @@ extension ConfigKeeper {
             standby.follow(next)
         }
         login.check(effective.standby, in: state)
+    }
+
+    /// Whether this member refuses, for its source's sake, a client that its own flags admit.
+    func refusesClients(in state: ClusterRecords.State) -> Bool {
+        let demands = state.demands
+        if demands.sourceNeedsLogin, !state.hasUsers { return true }
+        if demands.sourceNeedsCertificate, flags.anonymousURL != nil { return true }
+        return observer.clientFilter.refusal(by: demands) != nil
+            && observer.trust(in: demands) != .none
     }
 
     private func addCredentials(of config: SourceConfig, to settings: inout StandbySettings)

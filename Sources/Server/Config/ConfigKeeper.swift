@@ -35,7 +35,7 @@ final class ConfigKeeper: @unchecked Sendable {
     var login: LoginCheck
 
     private let directory: DataDirectory
-    private let observer: MemberObserver
+    let observer: MemberObserver
     private let audit: AuditLog?
     private var client: BootstrapClient
     private var followed: ClusterRecords.State?
@@ -151,15 +151,21 @@ final class ConfigKeeper: @unchecked Sendable {
             source: source, login: login.verdict)
     }
 
-    /// Keeps older releases out of a cluster that admits keys by list, and turns the audit log on or off.
+    /// Keeps out older releases that would admit more clients, and turns the audit log on or off.
     private func followAccess(_ state: ClusterRecords.State, in effective: inout Configuration) {
         var failures: [String] = []
         let copy = ca?.view.withLock { $0.record }
         if [state.ca, copy].contains(where: { $0?.listing ?? .unused != .unused }), ca != nil {
             inbox.status.settings.listsKeys = true
-            do throws(StorageError) { try directory.set(\.listsKeys, to: true) } catch {
-                failures.append("cannot mark the data directory: \(error)")
+        }
+        do throws(StorageError) {
+            if inbox.status.settings.listsKeys { try directory.set(\.listsKeys, to: true) }
+            // A database without tables says nothing about the source.
+            if state.ca != nil {
+                try directory.set(\.refusesClients, to: refusesClients(in: state))
             }
+        } catch {
+            failures.append("cannot mark the data directory: \(error)")
         }
         do throws(FileFailure) { try audit?.follow(effective.auditLogOutput) } catch {
             failures.append("cannot open the audit log: \(error)")

@@ -461,7 +461,7 @@ final class ServerNode {
         limits.version = Product.etcdVersion
         limits.hasAutomaticMembership = configuration.allowsAutomaticJoin
         limits.auth = authSettings
-        limits.clientFilter = configuration.clientFilter
+        limits.clientFilter = observer.clientFilter
         return ServiceDependencies(
             identity: identity, limits: limits, status: status, pages: pages, inbox: inbox,
             pool: pool, queryPool: queryPool, diskPools: diskPools,

@@ -19,6 +19,8 @@ final class ClusterRecords: @unchecked Sendable {
         var ca: CARecord?
         /// A standby's whole record changes too often.
         var standby = StandbyStage(.empty)
+        /// See `StandbyRecord.demands`.
+        var demands = StandbyRecord.empty
         var members: [WireMember] = []
         /// Whether authentication is on.
         var hasUsers = false
@@ -35,12 +37,13 @@ final class ClusterRecords: @unchecked Sendable {
 
     init(_ pages: PageStore) {
         query = WatchedQuery(of: pages, empty: State()) { (connection) throws(StorageError) in
-            State(
+            let standby = try StandbyRecord(storedOn: connection)
+            return State(
                 config: try ConfigRecord(storedOn: connection),
                 archive: try ArchiveRecord(storedOn: connection),
                 timeline: try StoreTimeline(storedOn: connection),
                 ca: try CARecord(storedOn: connection),
-                standby: StandbyStage(try StandbyRecord(storedOn: connection)),
+                standby: StandbyStage(standby), demands: standby.demands,
                 members: try MemberTable(connection: connection).all().map(WireMember.init),
                 hasUsers: try MetaTable(connection: connection).value(.authEnabled) == 1,
                 authRevision: try MetaTable(connection: connection).value(.authRevision) ?? 0)

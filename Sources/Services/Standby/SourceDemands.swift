@@ -45,8 +45,6 @@ final class SourceDemands {
         var rules = Rules()
         guard mayApply else { return rules }
         try refresh()
-        // A demoted cluster has its own data.
-        guard record.phase != .demoted else { return rules }
         rules.needsCertificate = record.sourceNeedsCertificate
         rules.needsLogin = record.sourceNeedsLogin && !context.status.published.authMark.isEnabled
         if let refusal = context.limits.clientFilter.refusal(by: record) {
@@ -59,7 +57,7 @@ final class SourceDemands {
         let applied = context.status.published.applied
         guard applied != index, context.status.published.totalBytes > 0 else { return }
         record = try context.reading { (keys, _) throws(StorageError) in
-            try StandbyRecord(storedOn: keys.connection)
+            try StandbyRecord(storedOn: keys.connection).demands
         }
         index = applied
     }

@@ -32,19 +32,20 @@ package struct StandbySettings: Sendable, Equatable {
 }
 
 extension Configuration {
+    /// A client URL at which no certificate is required; nil if there is none.
+    package var anonymousURL: EndpointURL? {
+        clientListeners.first { !requiresClientCertificate || !$0.url.scheme.isSecure }?.url
+    }
+
     /// Why relaying would open the source to clients that it refuses itself; nil if it would not.
     package var relayMisconfiguration: String? {
         guard standby.isOn else { return "it has no source: see standby-of in Settings.md" }
         guard !standby.certFile.isEmpty, standby.endpoints.contains(where: \.scheme.isSecure) else {
             return nil
         }
-        guard
-            let open = clientListeners.first(where: {
-                !requiresClientCertificate || !$0.url.scheme.isSecure
-            })
-        else { return nil }
+        guard let open = anonymousURL else { return nil }
         return
-            "it presents a certificate to the source, but \(open.url) requires none: use only https "
+            "it presents a certificate to the source, but \(open) requires none: use only https "
             + "client URLs, with --client-cert-auth and --trusted-ca-file"
     }
 }

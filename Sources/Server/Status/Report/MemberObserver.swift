@@ -88,7 +88,7 @@ final class MemberObserver: Sendable {
     private let began = MonotonicClock.now
     private let state: Mutex<State>
     private let followed: Mutex<Followed>
-    private let clientFilter: ClientFilter
+    let clientFilter: ClientFilter
 
     init(
         check: RestartCheck, leaderChangeFile: LeaderChangeFile, events: EventJournal,
@@ -278,6 +278,14 @@ final class MemberObserver: Sendable {
         return report
     }
 
+    /// Reads the trusted CAs again, because they can change without a restart.
+    func trust(in record: StandbyRecord) -> RelayState.SourceTrust {
+        guard !record.sourceAuthorities.isEmpty else { return .none }
+        let trusted = readableCertificates(in: configuration.trustedCAFile).map(\.keyDigest)
+        return trusted.contains(where: record.sourceAuthorities.contains)
+            ? clientFilter.trust(in: record) : .none
+    }
+
     private var standbyReport: StandbyReport {
         let followed = followed.withLock { $0 }
         let source = followed.configuration.standby
@@ -286,12 +294,8 @@ final class MemberObserver: Sendable {
         report.isConfigured = source.isOn
         report.relay?.misconfiguration = followed.relayMisconfiguration ?? ""
         report.relay?.verifiesCertificates = configuration.requiresClientCertificate
-        if report.record.phase.hasSourceData, !report.record.sourceAuthorities.isEmpty,
-            readableCertificates(in: configuration.trustedCAFile).contains(where: {
-                report.record.sourceAuthorities.contains($0.keyDigest)
-            })
-        {
-            report.relay?.sourceTrust = clientFilter.trust(in: report.record)
+        if report.record.phase.hasSourceData {
+            report.relay?.sourceTrust = trust(in: report.record)
         }
         report.relay?.target = .with {
             $0.endpoints = source.endpoints.map(\.description)
