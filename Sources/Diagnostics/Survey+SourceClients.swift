@@ -57,7 +57,9 @@ extension Survey {
         let evidence = unstated.map {
             "The --trusted-ca-file of \($0) has a CA from --martlet-standby-cacert or --martlet-standby-cert."
         }
-        let choice = "\(filter), or with --martlet-standby-clients=all if the source has neither."
+        let choice =
+            "\(filter), or with --martlet-standby-clients=all if the source has neither. A list from a CA that is in "
+            + "none of the member's files needs that flag beside it."
         let replacement =
             "give the standby a CA of its own, and its clients certificates from that."
         guard record.sourceClients != .kept else {

@@ -53,6 +53,7 @@ package struct NewCluster: Equatable {
         try meta.remove(.historyStamps)
         // A standby's data becomes an ordinary cluster.
         try meta.remove(.standby)
+        try meta.remove(.sourceDemands)
         // The desired replica count was set for the old cluster only.
         try meta.remove(.declaredMembers)
         try meta.remove(.declaredVersion)

@@ -147,7 +147,7 @@ package final class Recovery {
             try cluster.write(on: connection)
             if !standby.phase.isReadOnly { try bump.write(on: connection) }
             guard standby.phase != .none else { return }
-            try MetaTable(connection: connection).set(.standby, to: standby.encoded())
+            try standby.write(to: MetaTable(connection: connection))
         }
         try tables.finish()
     }
@@ -160,8 +160,9 @@ package final class Recovery {
             throw .refused(
                 "\(path) belongs to a cluster of \(rows.count) members: nothing was changed")
         }
-        let stored = StoredIdentity(
+        var stored = StoredIdentity(
             Identity(clusterID: clusterID, memberID: member.id), peers: rows)
+        stored.keepMarks(of: store.identity)
         try withStorageErrors(in: path) { () throws(StorageError) in
             try store.directory.clearDiverged()
             try store.directory.setIdentity(stored)

@@ -35,6 +35,8 @@ final class StandbyStore {
     private var urgentFailure: StandbyFailure?
     /// The leases that have got keys, and whose TTLs have not been read since.
     var unreadLeases: Set<Int64> = []
+    /// Whether this leader has tried the source without a certificate.
+    var hasTriedAnonymously = false
     /// How many watches in a row have stalled, how many connections fallen silent, and how many downloads abandoned.
     var silenceCount = 0
     var stallCount = 0

@@ -186,6 +186,23 @@ def test_a_source_that_begins_to_require_certificates_may_have_revoked_some(secu
                 watch.receive()
 
 
+def test_a_recovered_standby_stays_closed_and_opens_with_its_source(secured, tmp_path):
+    etcd = secured(tmp_path, "127.0.0.1", asks_certificates=False)
+    etcd.require_certificates()
+    with Server([f"--martlet-standby-of={etcd.url}", *etcd.access("--martlet-standby-")]) as standby:
+        wait_until(lambda: stops_older_releases(standby), "the mark")
+        wait_following(standby)
+        standby.stop()
+        martlet("recover", f"--data-dir={standby.data_dir}", "--yes")
+        assert stops_older_releases(standby)
+        etcd.process.kill()
+        etcd.process = Process(etcd.command, etcd.process.log).start()
+        standby.start()
+        wait_until(lambda: not stops_older_releases(standby), "the source admits everybody again")
+        with Client(standby.endpoint) as client:
+            assert client.get(b"/secret", serializable=True)
+
+
 def test_a_standby_that_began_without_tls_must_say_it_too(secured, tmp_path):
     etcd = secured(tmp_path, "127.0.0.1", also=f"http://127.0.0.1:{(port := free_port())}")
     with TrustingStandby(tmp_path, f"http://127.0.0.1:{port}", etcd.ca.cert, etcd.own) as standby:
@@ -206,7 +223,12 @@ def test_an_intermediate_ca_of_the_source_counts_and_so_does_its_list(secured, t
     with TrustingStandby(tmp_path, etcd.url, etcd.ca.cert, etcd.own,
                          trusted=middle.cert if trusted == "intermediate" else None) as standby:
         assert "--client-crl-file" in standby.read_as(leaked)
-        standby.restart_with(f"--client-crl-file={revoked}")
+        standby.flags.append(f"--client-crl-file={revoked}")
+        standby.restart()
+        if trusted == "root":
+            # The standby has never seen the list's issuer, which might be its own CA.
+            assert "needs that flag beside it" in standby.await_advice("standby-closed")
+            standby.restart_with("--martlet-standby-clients=all")
         assert standby.read_as(good) == "ok" and standby.read_as(leaked) != "ok"
 
 
@@ -231,6 +253,15 @@ def test_an_older_release_starts_only_where_it_would_serve_nobody_else(secured, 
         standby.executable = old
         standby.restart()
         assert standby.read_as(etcd.own) == "ok" and standby.read_as(etcd.leaked) != "ok"
+        # The older release rewrites the standby's record, and the source's demands must outlast that.
+        etcd.write_secret()
+        standby.restart_with("--martlet-standby-compare-interval=1s")
+        wait_until(lambda: status(*standby.access)["standby"]["compared_revision"] == 3, "a comparison")
+        etcd.process.kill()
+        standby.executable = binary()
+        standby.flags.pop()
+        standby.restart()
+        assert "needs --client-crl-file" in standby.read_as(etcd.leaked)
 
 
 @pytest.mark.target("upgrade")

@@ -3,7 +3,7 @@
 
 internal import Etcd
 package import Member
-internal import Settings
+package import Settings
 package import Transport
 
 extension Configuration {
@@ -17,11 +17,17 @@ extension Configuration {
         var filter = ClientFilter()
         filter.acceptsAll = standby.acceptsAllClients
         filter.hasHostnames = !clientAllowedHostnames.isEmpty
+        filter.ownAuthorities = sourceAuthorities(of: standby)
         guard !clientCRLFile.isEmpty else { return filter }
-        let issuers = RevocationLists.issuers(
-            in: clientCRLFile, among: readableCertificates(in: trustedCAFile))
-        filter.listIssuers = issuers.map { $0?.keyDigest }
+        let known = [trustedCAFile, standby.caFile, standby.certFile].flatMap(readableCertificates)
+        filter.listIssuers = RevocationLists.issuers(in: clientCRLFile, among: known).map(
+            \.keyDigest)
         return filter
+    }
+
+    /// The key digests of the CAs that a source may accept for clients; none if a managed CA's record decides.
+    package func sourceAuthorities(of source: StandbySettings) -> [String] {
+        source.isOn && caDirectory.isEmpty ? source.clientAuthorities(alsoIn: trustedCAFile) : []
     }
 
     package var clientTLS: TLSConfiguration {

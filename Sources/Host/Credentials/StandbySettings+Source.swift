@@ -52,7 +52,7 @@ extension StandbySettings {
     /// The key digests of the CAs that the source may accept for clients: those in its files, and their relatives.
     ///
     /// - Parameter file: has further CAs, which may be above or below those.
-    package func clientAuthorities(alsoIn file: String) -> [String] {
+    func clientAuthorities(alsoIn file: String) -> [String] {
         var found = readableCertificates(in: caFile) + readableCertificates(in: certFile)
         var candidates = readableCertificates(in: file)
         while let index = candidates.firstIndex(where: { ca in

@@ -43,6 +43,11 @@ package struct StoredIdentity: Equatable, Sendable {
         self.peers = peers
     }
 
+    /// Takes the marks of the member whose data this one continues.
+    package mutating func keepMarks(of former: StoredIdentity) {
+        for mark in Self.marks { self[keyPath: mark.path] = former[keyPath: mark.path] }
+    }
+
     /// Parses the file's text; nil if it is malformed.
     init?(text: String) {
         let lines = text.split(separator: "\n")

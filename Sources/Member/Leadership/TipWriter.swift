@@ -130,7 +130,7 @@ final class TipWriter: ReplicaPart {
                     $0.source = source
                     $0.sourceClients = .byFlags
                 }
-                try MetaTable(connection: connection).set(.standby, to: record.encoded())
+                try record.write(to: MetaTable(connection: connection))
                 header.spare = record.access.headerBits
             }
         }

@@ -4,33 +4,29 @@
 
 package import Etcd
 
-extension StandbyRecord {
-    /// The few fields that decide whom the cluster refuses; empty if its data is its own, as after a demotion.
-    package var demands: StandbyRecord {
-        guard phase.isReadOnly, phase != .demoted else { return .empty }
-        return .with {
-            $0.sourceNeedsCertificate = sourceNeedsCertificate
-            $0.sourceNeedsLogin = sourceNeedsLogin
-            $0.sourceClients = sourceClients
-            $0.sourceAuthorities = sourceAuthorities
-        }
-    }
-}
-
 package struct ClientFilter: Sendable {
     /// `--martlet-standby-clients=all`.
     package var acceptsAll = false
     /// `--client-cert-allowed-hostname`.
     package var hasHostnames = false
-    /// The key digest of the issuer of each list in `--client-crl-file`; nil for a CA that only clients present.
-    package var listIssuers: [String?] = []
+    /// The key digests of the CAs that have a list in `--client-crl-file`.
+    package var listIssuers: [String] = []
+    /// Those of the source's CAs by this member's files, which may have more than the leader's.
+    package var ownAuthorities: [String] = []
 
     package init() {}
 
+    /// The key digests of the CAs that the source may accept for clients.
+    package func authorities(in record: StandbyRecord) -> [String] {
+        record.sourceAuthorities + ownAuthorities
+    }
+
     /// What the flags admit, given that the member trusts one of the source's CAs.
     package func trust(in record: StandbyRecord) -> RelayState.SourceTrust {
-        // A list from the standby's own CA says nothing about the source's.
-        let hasList = listIssuers.contains { $0.map(record.sourceAuthorities.contains) ?? true }
+        // A list from another CA says nothing about the source's.
+        let hasList = listIssuers.contains {
+            record.sourceAuthorities.contains($0) || ownAuthorities.contains($0)
+        }
         if hasHostnames || hasList { return .filtered }
         return acceptsAll ? .all : .unstated
     }

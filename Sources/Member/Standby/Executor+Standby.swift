@@ -64,7 +64,7 @@ extension Executor {
         try storing { () throws(StorageError) in
             let before = standby
             let result = try body()
-            if standby != before { try meta.set(.standby, to: standby.encoded()) }
+            if standby != before { try standby.write(to: meta) }
             return result
         }
     }

@@ -23,11 +23,35 @@ package enum StoreAccess: UInt8, Sendable {
 extension StandbyRecord {
     /// Reads the record; an ordinary cluster has an empty one.
     package init(storedOn connection: Connection) throws(StorageError) {
-        guard let record = Self(valid: try MetaTable(connection: connection).bytes(.standby) ?? [])
-        else {
-            throw .incompatible(file: "db", found: "a standby record that cannot be decoded")
+        func read(_ name: MetaTable.Name) throws(StorageError) -> Self {
+            guard let record = Self(valid: try MetaTable(connection: connection).bytes(name) ?? [])
+            else {
+                throw .incompatible(file: "db", found: "a standby record that cannot be decoded")
+            }
+            return record
         }
-        self = record
+        self = try read(.standby)
+        if phase != .none, demandFields == .empty { demandFields = try read(.sourceDemands) }
+    }
+
+    /// Stores the source's demands twice, because a leader of 0.12.0 rewrites the record without them.
+    package func write(to meta: MetaTable) throws(StorageError) {
+        try meta.set(.standby, to: encoded())
+        let copy = demandFields.encoded()
+        try copy.isEmpty ? meta.remove(.sourceDemands) : meta.set(.sourceDemands, to: copy)
+    }
+
+    /// The few fields that decide whom the cluster refuses; empty if its data is its own, as after a demotion.
+    package var demands: Self { phase.isReadOnly && phase != .demoted ? demandFields : .empty }
+
+    private var demandFields: Self {
+        get { .with { $0.demandFields = self } }
+        set {
+            sourceNeedsCertificate = newValue.sourceNeedsCertificate
+            sourceNeedsLogin = newValue.sourceNeedsLogin
+            sourceClients = newValue.sourceClients
+            sourceAuthorities = newValue.sourceAuthorities
+        }
     }
 
     /// Throws if the database has only a part of a source's keys.

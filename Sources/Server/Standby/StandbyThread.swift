@@ -299,10 +299,7 @@ final class StandbyThread: StandbyHost, @unchecked Sendable {
         return { trial.wait(forMoreThan: 0, until: 0)[0] ?? .pending }
     }
 
-    var sourceAuthorities: [String] {
-        configuration.caDirectory.isEmpty
-            ? options.settings.clientAuthorities(alsoIn: configuration.trustedCAFile) : []
-    }
+    var sourceAuthorities: [String] { configuration.sourceAuthorities(of: options.settings) }
 
     func backUp(revision: Int64) -> BackupState {
         if let progress = archive.progress, progress.hash != 0, progress.revision == revision,

@@ -47,8 +47,9 @@ final class SourceDemands {
         try refresh()
         rules.needsCertificate = record.sourceNeedsCertificate
         rules.needsLogin = record.sourceNeedsLogin && !context.status.published.authMark.isEnabled
-        if let refusal = context.limits.clientFilter.refusal(by: record) {
-            for issuer in record.sourceAuthorities { rules.refusals[issuer] = refusal }
+        let filter = context.limits.clientFilter
+        if let refusal = filter.refusal(by: record) {
+            for issuer in filter.authorities(in: record) { rules.refusals[issuer] = refusal }
         }
         return rules
     }

@@ -14,11 +14,13 @@ extension SourceClient {
         if endpoint.scheme.isSecure { try noteSourceClients() }
         var trial = AnonymousTrial.admitted
         if endpoint.scheme.isSecure, !store.options.settings.certFile.isEmpty {
-            // Asking again would only add a warning to the source's log.
-            if store.record.sourceNeedsCertificate { return }
+            // Each refusal adds a warning to the source's log, so a leader asks only once whether the demand holds.
+            if store.record.sourceNeedsCertificate, store.hasTriedAnonymously { return }
             let result = store.host.tryWithoutCertificate(at: endpoint)
             while result() == .pending { try store.wait(milliseconds: 5) }
             trial = result()
+            store.hasTriedAnonymously = true
+            if trial == .unknown, store.record.sourceNeedsCertificate { return }
         }
         #if SIMULATION
             if StandbyBug.failedTrialIgnored.isPlanted, trial == .unknown { return }

@@ -65,6 +65,8 @@ public struct MetaTable {
         case config
         /// The phase and the source of a standby; encoded by the server, and absent in an ordinary cluster.
         case standby
+        /// A copy of the fields of `standby` that a leader of 0.12.0 drops; absent if they are empty.
+        case sourceDemands = "source_demands"
         /// Replaces `incarnation` as the origin of the timeline's ID, once a standby has started a new timeline.
         case timelineSeed = "timeline_seed"
         /// A lower bound on the current revision, set if a restore or an import leaves it above the newest change.

@@ -15,14 +15,13 @@ package enum RevocationLists {
         }
     }
 
-    /// The issuer of each CRL in a file, or nil if that is none of the CAs; empty if the file cannot be read.
-    package static func issuers(in file: String, among candidates: [Certificate]) -> [Certificate?]
-    {
+    /// Those of the CAs that a CRL in the file names as its issuer; none if the file cannot be read.
+    package static func issuers(in file: String, among candidates: [Certificate]) -> [Certificate] {
         do throws(TransportError) {
             return try withLists(in: file) { lists in
-                lists.map { list in
-                    candidates.first {
-                        X509_NAME_cmp(X509_get_subject_name($0.handle), X509_CRL_get_issuer(list))
+                candidates.filter { ca in
+                    lists.contains {
+                        X509_NAME_cmp(X509_get_subject_name(ca.handle), X509_CRL_get_issuer($0))
                             == 0
                     }
                 }

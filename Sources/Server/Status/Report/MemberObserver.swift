@@ -280,9 +280,10 @@ final class MemberObserver: Sendable {
 
     /// Reads the trusted CAs again, because they can change without a restart.
     func trust(in record: StandbyRecord) -> RelayState.SourceTrust {
-        guard !record.sourceAuthorities.isEmpty else { return .none }
+        let authorities = clientFilter.authorities(in: record)
+        guard !authorities.isEmpty else { return .none }
         let trusted = readableCertificates(in: configuration.trustedCAFile).map(\.keyDigest)
-        return trusted.contains(where: record.sourceAuthorities.contains)
+        return trusted.contains(where: authorities.contains)
             ? clientFilter.trust(in: record) : .none
     }
 
