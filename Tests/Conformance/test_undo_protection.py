@@ -64,6 +64,7 @@ CASES = {
     "encrypted": (ENCRYPTED + b"1", ENCRYPTED + b"2", "unreadable"),
     "encrypted-new": (None, ENCRYPTED + b"2", "unreadable"),
     "cbor": (None, b"\xd9\xd9\xf7\xa0", "unreadable"),
+    "compressed": (None, b"\0k8s\1...", "unreadable"),
     "truncated": (None, builtin("Pod", "p", "f")[:-4], "unreadable"),
     "truncated-json": (None, custom("c4", "f")[:-4], "unreadable"),
     "rebound": (volume("old"), volume("new"), "binding"),
@@ -228,3 +229,13 @@ def test_the_plan_of_an_earlier_release_is_resumed_with_protection(tmp_path):
         assert client.get(b"/app/claim").value == builtin("Claim", "old") and not (tmp_path / "plan").exists()
         partial = martlet(*printed(resumed.stdout, "only the resumed part"), "--yes", status=1).stderr
         assert "the reversal is partial" in partial and "martlet undo /app/ --to 9" in partial
+
+
+def test_a_value_of_an_unknown_encoding_is_protected_only_under_the_api_servers_prefix():
+    with serving() as (server, client):
+        before = fill(client, {b"/first": b"1"})
+        fill(client, {b"/registry/pods/shop/p": b"\x01later", b"/registry-of-ours/p": b"\x01later"})
+        assert "cannot be read" in run(server, "undo", "/reg", f"--to={before}", "--yes", status=1).stdout
+        assert contents(client, b"/reg") == {b"/registry/pods/shop/p": b"\x01later"}
+        run(server, "undo", "/reg", f"--to={before}", "--yes", "--force")
+        assert contents(client, b"/reg") == {}

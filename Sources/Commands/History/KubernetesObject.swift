@@ -25,7 +25,7 @@ struct KubernetesObject: Equatable {
 
     private enum Encoding {
         case protobuf, json
-        /// Encrypted, or CBOR.
+        /// Encrypted, compressed, or CBOR.
         case opaque
     }
 
@@ -61,10 +61,15 @@ struct KubernetesObject: Equatable {
         }
     }
 
+    /// Whether a key is under kube-apiserver's default prefix, where a value of any later encoding is an object too.
+    static func isRegistered(key: Bytes) -> Bool { key.array.starts(with: "/registry/".utf8) }
+
     private static func encoding(of value: Bytes) -> Encoding? {
         value.withUnsafeBytes { (bytes) -> Encoding? in
             if bytes.starts(with: protobufMagic) { return .protobuf }
-            if bytes.starts(with: "k8s:enc:".utf8) || bytes.starts(with: cborMagic) {
+            if bytes.starts(with: "k8s:enc:".utf8) || bytes.starts(with: "\0k8s".utf8)
+                || bytes.starts(with: cborMagic)
+            {
                 return .opaque
             }
             guard bytes.first == UInt8(ascii: "{") else { return nil }

@@ -32,7 +32,9 @@ enum UndoProtection: String {
         } else if let present {
             guard let found = Self.rule(past: past, present: present) else { return nil }
             self = found
-        } else if KubernetesObject.isUnreadable(step.previousValue) {
+        } else if KubernetesObject.isUnreadable(step.previousValue)
+            || KubernetesObject.isRegistered(key: step.key)
+        {
             self = .unreadable
         } else {
             return nil
@@ -75,7 +77,7 @@ enum UndoProtection: String {
         switch self {
         case .lease: "it has a live lease, so it may be a lock or a registration"
         case .finalizers: "it has finalizers, which would be bypassed"
-        case .unreadable: "its UID and finalizers cannot be read; it may be encrypted"
+        case .unreadable: "its UID and finalizers cannot be read; it may be encrypted or compressed"
         case .binding: "it has finalizers, and has lost an owner or is bound to another claim"
         case .owner: "it owns an object that is left alone, which Kubernetes would then delete"
         case .dependent: "its owner is left alone, or its earlier owner does not return"
