@@ -519,6 +519,17 @@ def test_a_snapshot_is_a_source_also_for_etcd(tmp_path, etcd):
         assert str(snapshot) in run(server, "undo", "", f"--from={snapshot}", "--yes", status=1).stderr
 
 
+def test_history_refuses_a_revision_that_does_not_exist_yet(tmp_path):
+    with serving() as (server, client):
+        newest = fill(client)
+        run(server, "snapshot", "save", snapshot := tmp_path / "copy.db")
+        for source in [], [f"--from={snapshot}"]:
+            assert "no changes" in run(server, "history", "/app/", f"--since={newest + 1}", *source).stderr
+            for since in newest + 2, int(time.time()) - 3600:
+                done = run(server, "history", "/app/", f"--since={since}", *source, status=1)
+                assert f"is at {newest}" in done.stderr
+
+
 def test_owners_of_one_namespace_return_before_their_dependents():
     def field(number, data):
         return bytes([number << 3 | 2, len(data)]) + data

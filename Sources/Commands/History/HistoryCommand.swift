@@ -64,9 +64,14 @@ struct HistoryCommand {
                 throw BackupSource.lacksArchive(
                     catalog.store.location, scheduled: catalog.scheduled)
             }
+            let ends = catalog.chains(of: timeline).map {
+                min($0.chain.end?.revision ?? 0, $0.revisionMax)
+            }
+            try checkStart(before: ends.max() ?? 0, of: "the archive")
             try list(catalog, timeline, through: .max, announces: true)
         } else {
             let file = try session.openFile()
+            try checkStart(before: file.revision, of: "the file")
             let read = { [session] (request: ChangesRequest) throws(CommandError) in
                 try withFileErrors(source) { () throws(StorageError) in
                     try session.scan(request, file.reader)
@@ -83,6 +88,15 @@ struct HistoryCommand {
             ]
             .filter { !$0.isEmpty }.joined(separator: " ")
                 + flags.repeated(["timeline"] + EndpointFlags.repeatable))
+    }
+
+    /// The revision after the newest is allowed, so that a script can ask for what is new since its last run.
+    private func checkStart(before newest: Int64, of place: String) throws(CommandError) {
+        guard case .revision(let revision) = since.kind, revision - 1 > newest else { return }
+        throw .refused(
+            "--since names revision \(revision), but \(place) is at \(newest). "
+                + "Give a time as a date, or as an age such as 1h"
+        )
     }
 
     private mutating func announceStart(_ revision: Int64) {
@@ -103,6 +117,7 @@ struct HistoryCommand {
                 "this server is etcd, or Martlet 0.5.0 or earlier: name a backup or a standby with --from"
             )
         }
+        try checkStart(before: live.revision, of: "the cluster")
         announceStart(live.earliest)
         if second > 0, !session.namesTimeline, let reason = live.discardedPeriod(at: second) {
             Console.warn("martlet: \(reason). To list those, name the archive with --from")
