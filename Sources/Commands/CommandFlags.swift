@@ -15,7 +15,7 @@ struct CommandFlag: Sendable {
     /// The spellings of earlier releases, which still work, but which no help text shows.
     let formerNames: [String]
     let isBoolean: Bool
-    /// Whether repeating it adds to a comma-separated list; otherwise the last value counts.
+    /// Whether repeating it adds to a comma-separated list; otherwise a second value is refused.
     let isList: Bool
     /// The value that the flag has if it is given without one; nil if it needs a value.
     let impliedText: String?
@@ -98,8 +98,8 @@ struct CommandSpec: Sendable {
 }
 
 struct CommandFlags {
-    let files: [String]
-    let wantsHelp: Bool
+    private(set) var files: [String] = []
+    private(set) var wantsHelp = false
     private let spec: CommandSpec
     private var texts: [String: String] = [:]
     /// The flags of the server that were given, each as --name=value.
@@ -107,8 +107,6 @@ struct CommandFlags {
 
     init(_ arguments: [String], spec: CommandSpec) throws(CommandError) {
         self.spec = spec
-        var files: [String] = []
-        var wantsHelp = false
         var rest = arguments[...]
         while let word = rest.popFirst() {
             guard word.hasPrefix("-"), word != "-" else {
@@ -144,16 +142,20 @@ struct CommandFlags {
             if isShared {
                 sharedArguments.append("--\(full)=\(text)")
             } else {
-                let earlier = own?.isList == true ? texts[full] : nil
-                texts[full] = earlier.map { "\($0),\(text)" } ?? text
+                try add(text, to: full, isList: own?.isList == true)
             }
         }
-        self.files = files
-        self.wantsHelp = wantsHelp
         let isTooMany = files.count > spec.fileCount && !spec.takesMoreFiles
         guard wantsHelp || files.count >= spec.fileCount && !isTooMany else {
             throw .usage("usage: martlet \(spec.usage) [flags]; see --help")
         }
+    }
+
+    private mutating func add(_ text: String, to name: String, isList: Bool) throws(CommandError) {
+        guard let earlier = texts[name], earlier != text else { return texts[name] = text }
+        // The values stay out of the message, because one may be a password.
+        guard isList else { throw .usage("--\(name) is given more than once, but takes one value") }
+        texts[name] = "\(earlier),\(text)"
     }
 
     func text(_ name: String) -> String {

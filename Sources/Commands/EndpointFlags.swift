@@ -23,7 +23,7 @@ struct EndpointFlags {
     )
     static let ofEtcdctl = [
         CommandFlag(
-            "endpoints", default: "127.0.0.1:2379",
+            "endpoints", default: "127.0.0.1:2379", isList: true,
             help:
                 "Client URLs of members. Without it, a member that is configured on this machine is used."
         ),

@@ -168,14 +168,14 @@ def test_tokens_that_are_refused(managed):
     host.settings.unlink()
     late.refused(*words, *late.own, saying="no uses left")
     host.join(words)
-    host.refused(*words, *host.own, "--name=other", saying="set up already as")
+    host.refused(*words, f"--dir={host.folder}", "--name=other", saying="set up already as")
     assert "admitted already" in host.run(*words, *host.own).stdout
 
 
 def test_mistakes_are_named_and_cost_no_use_of_the_token(managed):
     [member], host = managed.cluster(1), managed.host()
     words = member.invite()
-    host.refused(*words, *host.own, "--name=n1", saying="the name n1 is in use")
+    host.refused(*words, f"--dir={host.folder}", "--name=n1", saying="the name n1 is in use")
     host.refused(*words, *host.own, "--replace=n7", saying="no member n7")
     host.refused(*words, *host.own, f"--address={managed.network.host(9)}", saying="cannot listen")
     host.refused(*words, *host.own, "--address=198.18.0.9", saying="connections arrive from")

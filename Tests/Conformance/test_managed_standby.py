@@ -126,7 +126,8 @@ def test_the_ca_of_etcd_makes_nobody_an_administrator_or_a_peer_and_can_be_withd
         assert Auth(client).users() == ["root"]
         with rejected(*ADMINISTRATOR):
             client.member_add("https://127.0.0.1:1")
-        as_guest = [f"--endpoints=https://{host.address}:12379", *etcd.access, f"--cacert={host.pki}/ca.pem"]
+        as_guest = [f"--endpoints=https://{host.address}:12379", f"--cacert={host.pki}/ca.pem",
+                    *(flag for flag in etcd.access if not flag.startswith("--cacert="))]
         for words in ("token", "create"), ("config", "set", "standby-of=off", "--yes"):
             host.refused(*words, *as_guest, saying="administrator's certificate")
 
@@ -200,4 +201,4 @@ def test_only_an_unused_node_and_a_working_login_make_a_standby(managed, etcd):
     assert "unused store" in host.run(*words).stdout
     host.run(*words)
     follow(host)
-    host.refused(*words, "--standby-of=https://127.0.0.1:1", saying="this cluster has the source")
+    host.refused(*words[:2], "--standby-of=https://127.0.0.1:1", *words[3:], saying="this cluster has the source")

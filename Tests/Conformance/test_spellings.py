@@ -126,6 +126,20 @@ def test_an_unrelated_word_gets_no_suggestion(typed):
     assert done.returncode >= 2 and "did you mean" not in done.stderr
 
 
+@pytest.mark.parametrize(("typed", "status"), [
+    ("status --can-stop n1 --can-stop n2", 3), ("undo /registry/ --to=2 --namespace a -n b", 2),
+    ("history / --user=a:secret --user=b:secret", 2)])
+def test_a_second_value_of_a_flag_is_refused(typed, status):
+    done = martlet(*typed.split(), status=status)
+    assert "is given more than once" in done.stderr and "secret" not in done.stderr
+
+
+def test_repeated_endpoints_add_up(server, tmp_path):
+    own, dead = f"--endpoints={server.url}", f"--endpoints=unix://{tmp_path}/none"
+    for endpoints in (own, dead), (dead, own), (own, own):
+        martlet("history", "/", "--since=1", "--since=1", *endpoints)
+
+
 def test_a_command_of_etcdctl_is_named_as_such():
     refused("put", "a", "b", saying='"put" is a command of etcdctl', status=2)
 

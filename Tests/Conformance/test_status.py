@@ -252,14 +252,15 @@ def test_what_is_wrong_with_an_endpoint_is_named(tmp_path, certificates):
     with Cluster(1, certificates=certificates) as cluster, Server() as plain:
         member, ca = cluster.members[0], f"--cacert={certificates.ca}"
         stranger = Authority(tmp_path / "other").issue("client", [])
+        endpoints, *files, key = flags_of(cluster)
         for flags, words in [
             ([f"--endpoints=http://{member.endpoint}"], "speaks TLS"),
             ([f"--endpoints=https://{plain.endpoint}"], "does not speak TLS"),
             ([f"--endpoints={member.url}", ca], "needs a client certificate"),
             ([f"--endpoints={member.url}", ca, f"--cert={stranger.cert}", f"--key={stranger.key}"],
              "rejects the client"),
-            ([*flags_of(cluster), f"--key={tmp_path}/missing"], "Run this command as root"),
-            ([*flags_of(cluster), f"--endpoints=https://localhost:{member.port}"], "is for 127.0.0.1, not for"),
+            ([endpoints, *files, f"--key={tmp_path}/missing"], "Run this command as root"),
+            ([f"--endpoints=https://localhost:{member.port}", *files, key], "is for 127.0.0.1, not for"),
             ([f"--endpoints={HOST}:{plain.peer_port}"], "usually port 2379"),
         ]:
             assert finding("unreachable", *flags, saying=words)[1]["exit"] == 3

@@ -31,7 +31,7 @@ enum RotateCACommand {
                     "new-client-keys", default: "false",
                     help: "With \"issue\", also replace the clients' keys, as after a leak."),
                 CommandFlag(
-                    "endpoints", default: "",
+                    "endpoints", default: "", isList: true,
                     help: "Client URLs of members. Defaults to those in their folders."),
                 EndpointFlags.timeoutFlag, CommandFlag.yes,
             ]),

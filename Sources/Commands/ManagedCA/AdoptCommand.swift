@@ -27,7 +27,7 @@ enum AdoptCommand {
             flags: [
                 ManagedHost.dirFlag,
                 CommandFlag(
-                    "endpoints", default: "",
+                    "endpoints", default: "", isList: true,
                     help: "With DIR, client URLs of members. Defaults to those in its folders."),
                 EndpointFlags.timeoutFlag,
                 CommandFlag("wait", default: "5m", help: "How long to wait for the members."),

@@ -167,7 +167,7 @@ enum ApplicationCommands {
             fileCount: 1,
             flags: [
                 CommandFlag(
-                    "endpoints", default: "",
+                    "endpoints", default: "", isList: true,
                     help:
                         "Client URLs of members, after a move. The members then replace those in DIR/env."
                 ), EndpointFlags.timeoutFlag,
