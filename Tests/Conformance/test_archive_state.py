@@ -244,6 +244,8 @@ def test_files_that_vanish_beneath_the_writer_are_a_gap_that_heals(tmp_path, los
 
 def test_a_restart_of_the_original_or_of_its_stale_copy_is_a_conflict(tmp_path):
     with with_copy(tmp_path, flags(tmp_path)) as (server, copy), Client(server.endpoint) as client:
+        # The first scheduled backup would otherwise come at any revision, and might be newer than the copy's archive.
+        martlet("backup", "now", f"--endpoints={server.endpoint}")
         revision, _ = (put_archived(client, tmp_path, b"/a", value) for value in (b"original", b"later"))
         with Client(copy.start().endpoint) as other:
             other.put(b"/a", b"copy")

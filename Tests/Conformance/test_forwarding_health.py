@@ -113,7 +113,10 @@ def test_a_user_renews_a_lease_through_a_full_standby(stack):
     app = guarded.user("app", "secret", standby.endpoint)
     app.put(b"/app", lease=(lease := app.grant(600).ID))
     for number in range(40):
-        guarded.root.put(b"/%d" % number, os.urandom(100_000))
+        revision = guarded.root.put(b"/%d" % number, os.urandom(100_000)).header.revision
+        # A standby that lags takes several revisions at once, and would be refused while it is far from full.
+        wait_until(lambda revision=revision: (now := app.status()).errors or now.header.revision >= revision,
+                   "the standby has the write, or is full")
     confirmed = finding("forwarding", at, ROOT, saying="NOSPACE")[1]["standby"]["users_confirmed"]
     assert app.keepalive().ping(lease).TTL == 600
     wait_until(lambda: status(at, ROOT)["standby"]["users_confirmed"] > confirmed, "a later check of the users")
